@@ -11,8 +11,8 @@ type Policy struct {
 	ACLs *ACLs
 	// Super users may do everything.
 	Super map[Principal]bool
-	// AllowUncovered allows everything on resources that no ACL covers: Kafka's
-	// allow.everyone.if.no.acl.found.
+	// AllowUncovered opens the resources that no ACL covers to everyone, as far as openOperations
+	// says: Kafka's allow.everyone.if.no.acl.found.
 	AllowUncovered bool
 	// Trial says that refusals are logged and not carried out.
 	Trial bool
@@ -34,14 +34,14 @@ func ParseSuperUsers(list string) map[Principal]bool {
 //
 //   - all of them if it is a super user,
 //   - otherwise those that an ACL allows and none denies,
-//   - or, if no ACL covers the resource at all, everything if AllowUncovered is set.
+//   - or, if no ACL covers the resource at all, its openOperations if AllowUncovered is set.
 func (p *Policy) Allowed(who Principal, host netip.Addr, kind ResourceType, name string) Operations {
 	if p.Super[who] {
 		return allOperations
 	}
 	v, covered := p.ACLs.find(who, host, kind, name)
 	if !covered && p.AllowUncovered {
-		return allOperations
+		return openOperations(kind, name)
 	}
 	return v.allow &^ v.deny
 }
@@ -155,6 +155,8 @@ func (p *Policy) Rule(who Principal, host netip.Addr, op Operation, kind Resourc
 		return found[Allow].String()
 	case covered:
 		return "no ACL allows it"
+	case p.AllowUncovered && !openOperations(kind, name).Has(op):
+		return "this reaches the data of all users, so it needs an ACL in spite of allow.everyone.if.no.acl.found"
 	case p.AllowUncovered:
 		return "no ACL covers the resource, and everyone may use such resources"
 	}

@@ -132,9 +132,14 @@ func (b *Broker) refuseMetadata(rc *RequestContext, img *metadata.Image, req *km
 	return refused
 }
 
-// mayCreate says whether the client may create a topic: any topic, or one of that name.
+// mayCreate says whether the client may create a topic: any topic, or one of that name. Whoever
+// creates a topic chooses its configs, so the server's own topics always need an ACL.
 func (b *Broker) mayCreate(rc *RequestContext, name string) bool {
-	return b.sees(rc, auth.Create, auth.Cluster, auth.ClusterName) || b.may(rc, auth.Create, auth.Topic, name)
+	anyTopic := b.sees(rc, auth.Create, auth.Cluster, auth.ClusterName)
+	if enforced(rc.policy) && auth.ServersTopic(name) {
+		anyTopic = rc.policy.Granted(rc.who.principal, rc.who.host, auth.Create, auth.Cluster, auth.ClusterName)
+	}
+	return anyTopic || b.may(rc, auth.Create, auth.Topic, name)
 }
 
 // The memory that a topic and a partition with its replicas take in an answer, decoded and encoded.

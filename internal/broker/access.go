@@ -242,6 +242,9 @@ func (b *Broker) permitCluster(rc *RequestContext, op auth.Operation) (permit, e
 	if may := b.permit(rc, op, auth.Cluster, auth.ClusterName); may.given {
 		return may, nil
 	}
+	if rc.policy.AllowUncovered && op != auth.Describe && op != auth.DescribeConfigs {
+		return permit{}, coded(kerr.ClusterAuthorizationFailed, fmt.Sprintf("Only super users, and users with an ACL that allows %s on the cluster, may do this.", op))
+	}
 	return permit{}, kerr.ClusterAuthorizationFailed
 }
 

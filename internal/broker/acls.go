@@ -33,18 +33,7 @@ func (b *Broker) mayChangeACLs(rc *RequestContext) error {
 	if rc.policy == nil {
 		return errNoAuthorizer
 	}
-	return b.mayGovern(rc)
-}
-
-// mayGovern returns the error for a client that wants to change users or ACLs, or nil. Unlike other
-// permissions, this one does not follow from allow.everyone.if.no.acl.found. Otherwise any client
-// could take over a cluster that no ACL names.
-func (b *Broker) mayGovern(rc *RequestContext) error {
-	err := b.mayCluster(rc, auth.Alter)
-	if p := rc.policy; err != nil || p == nil || p.Trial || p.Granted(rc.who.principal, rc.who.host, auth.Alter, auth.Cluster, auth.ClusterName) {
-		return err
-	}
-	return b.refuseToGovern(rc, auth.Alter, "Only super users, and users with an ACL that allows Alter on the cluster, may change users and ACLs.")
+	return b.mayCluster(rc, auth.Alter)
 }
 
 // refuseToGovern logs and returns a refusal for a rule that is no ACL.
@@ -58,7 +47,7 @@ func (b *Broker) refuseToGovern(rc *RequestContext, op auth.Operation, rule stri
 // client that sets the password of a super user can log in as that user, so only super users may do
 // it. The configs that a node was started with can make a user a super user on that node only.
 func (b *Broker) mayChangeUsers(ctx context.Context, rc *RequestContext) func(user string) error {
-	if err := b.mayGovern(rc); err != nil {
+	if err := b.mayCluster(rc, auth.Alter); err != nil {
 		return func(string) error { return err }
 	}
 	p := rc.policy

@@ -29,8 +29,8 @@ func describeLinks(b *Broker, ctx context.Context, rc *RequestContext, query []b
 	}
 }
 
-// executeLinkCommand executes the command in the tags of a request, if there is one. It needs ALTER on
-// the cluster, and for a link that copies ACLs the right to change them.
+// executeLinkCommand executes the command in the tags of a request, if there is one. It needs ALTER
+// on the cluster.
 func executeLinkCommand(b *Broker, ctx context.Context, rc *RequestContext, from, to *kmsg.Tags) {
 	from.Each(func(tag uint32, text []byte) {
 		if tag != metadata.LinksTag || b.cfg.Links == nil {
@@ -41,9 +41,6 @@ func executeLinkCommand(b *Broker, ctx context.Context, rc *RequestContext, from
 		err := b.mayCluster(rc, auth.Alter)
 		if err == nil {
 			err = json.Unmarshal(text, &o)
-		}
-		if err == nil && o.Settings.ACLs {
-			err = b.mayGovern(rc)
 		}
 		if err == nil {
 			result, err = b.cfg.Links.Execute(ctx, o)

@@ -65,9 +65,16 @@ func TestOnlySuperUsersUndoChangesOfSuperUsers(t *testing.T) {
 	}
 	latest := maps.Clone(known)
 	latest[config.SuperUsers], latest[config.AllowWithoutACL] = "User:root", "false"
+	operator := auth.ACL{
+		Resource:  auth.Resource{Type: auth.Cluster, Name: auth.ClusterName, Pattern: auth.Literal},
+		Principal: "User:operator", Host: auth.Wildcard, Operation: auth.AlterConfigs, Permission: auth.Allow,
+	}
 	for _, replace := range []bool{false, true} {
 		c := newAdminCluster()
-		c.edit(func(img *metadata.Image) { img.BrokerConfigs[-1] = known })
+		c.edit(func(img *metadata.Image) {
+			img.BrokerConfigs[-1] = known
+			img.ACLs = img.ACLs.With([]auth.ACL{operator}, nil)
+		})
 		b := c.broker(t)
 		a := alteration{kind: kmsg.ConfigResourceTypeBroker, replace: replace}
 		a.edits = []config.Op{{Kind: config.OpSet, Name: config.SASLMechanisms, Value: kmsg.StringPtr("PLAIN")}}

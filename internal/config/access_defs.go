@@ -39,7 +39,7 @@ func accessDefs() []*Def {
 		{Name: SuperUsers, Type: String, NullDefault: true, ForAll: true, check: principals,
 			Doc: "The users that may do everything. Those that a node was started with are super users on that node in any case."},
 		{Name: AllowWithoutACL, Type: Boolean, Default: "false", ForAll: true,
-			Doc: "Whether everyone may use a resource that no ACL covers. The first ACL on a resource then locks out all users that it does not name."},
+			Doc: "Whether everyone may use a resource that no ACL covers. The first ACL on a resource then locks out all users that it does not name. Changes of the cluster, and the server's own topics, always need an ACL."},
 		{Name: NodePorts, Type: List, NullDefault: true, ReadOnly: true,
 			Doc: "The ports of the node, with their names, addresses, clients and use of TLS. It follows from the node's flags, and can't be set."},
 		{Name: SASLMechanisms, Type: List, Default: "SCRAM-SHA-256,SCRAM-SHA-512,PLAIN," + OAuthBearer, OneOf: []string{"SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", OAuthBearer},

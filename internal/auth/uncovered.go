@@ -1,0 +1,32 @@
+package auth
+
+// ServersTopic says whether a name is that of a topic that the server makes for itself. Its records
+// belong to all groups, transactions or subjects, whatever ACLs these have.
+func ServersTopic(name string) bool {
+	switch name {
+	case "__consumer_offsets", "__transaction_state", "_schemas":
+		return true
+	}
+	return false
+}
+
+// openOperations returns what everyone may do under Policy.AllowUncovered to a resource that no ACL
+// covers. Kafka allows everything. Here an operation that reaches the data of other resources needs
+// an ACL, because it would pass the ACLs of these: Alter on the cluster restores any topic under a
+// new name, AlterConfigs sets the retention of all topics, and ClusterAction ends any transaction.
+func openOperations(kind ResourceType, name string) Operations {
+	switch {
+	case kind == Cluster:
+		return allOperations &^ setOf(Alter, AlterConfigs, ClusterAction)
+	case kind == Topic && ServersTopic(name):
+		return setOf(Describe, DescribeConfigs)
+	}
+	return allOperations
+}
+
+// Open says whether everyone may read a topic for the lack of ACLs (AllowUncovered).
+func (p *Policy) Open(topic string) bool {
+	covered := false
+	p.ACLs.each(Topic, topic, func(rules) { covered = true })
+	return p.AllowUncovered && !covered && openOperations(Topic, topic).Has(Read)
+}
