@@ -52,6 +52,9 @@ func handleDescribeCluster(b *Broker, ctx context.Context, rc *RequestContext, r
 		if tag == metadata.LinksTag {
 			describeLinks(b, ctx, rc, query, &resp.UnknownTags)
 		}
+		if tag == metadata.LettersTag {
+			describeLetters(b, rc, query, &resp.UnknownTags)
+		}
 		if tag == remote.Tag {
 			describeBucket(b, ctx, rc, &resp.UnknownTags)
 		}

@@ -122,11 +122,17 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *RequestContext, changes [
 		if errs[i] = b.checkStrangers(ctx, img, a); errs[i] != nil {
 			continue
 		}
+		director, err := checkDirector(b, ctx, rc, img, a)
+		if err != nil {
+			errs[i] = err
+			continue
+		}
 		if enforced(rc.policy) && !rc.policy.Super[rc.who.principal] {
 			a = a.withoutAccessConfigs()
 		}
 		ask = append(ask, controller.ConfigChange{
 			Resource: controller.Resource{Type: controller.ResourceType(a.kind), Name: a.name}, Ops: a.edits, Replace: a.replace, KeepOnly: a.keepOnly,
+			Director: director,
 		})
 		at = append(at, i)
 	}

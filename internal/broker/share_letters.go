@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,7 +38,7 @@ type deadLetters struct {
 	writers int
 }
 
-// wrongLetterTopic is an error that only a change of configs ends.
+// wrongLetterTopic is an error that only a change of configs or ACLs ends.
 type wrongLetterTopic struct{ error }
 
 // refusals returns such an error for each Raft group whose letters wait for that.
@@ -142,24 +141,24 @@ func (l *deadLetters) step(job letterJob) (more bool, err error) {
 	}
 	ctx, cancel := clock.WithTimeout(l.ctx, l.b.cfg.Clock, l.b.cfg.RequestTimeout)
 	defer cancel()
-	img, err := l.b.cfg.Controller.Read(ctx) // An old image could say that the group wants no letters.
+	img, err := l.b.cfg.Controller.Read(ctx) // An old image could say that the group wants no letters, or have old ACLs.
 	if err != nil {
 		return false, err
 	}
 	var dropped int64
-	if cfg := l.config(img, job.group); cfg.String(config.DeadLetterTopic) == "" {
+	if route := routeOfLetters(l.b, img, job.group, job.from.Topic()); route.letters == "" {
 		for _, m := range op.Marks {
 			dropped += m.End - m.First
 		}
 	} else {
-		to, err := l.topic(ctx, img, cfg.String(config.DeadLetterTopic))
+		to, err := l.topic(ctx, img, route)
 		if err != nil {
 			return false, err
 		}
 		configs := l.b.configLayers(img).Topic(to.Configs)
 		batch := letterBatch{letterJob: job, Builder: record.NewBuilder(), now: l.b.cfg.Clock.Now().UnixMilli(),
 			limit: int(configs.Int("max.message.bytes")) - record.BatchOverhead, mayPack: configs.String("compression.type") == "producer"}
-		if op.Marks, err = batch.fill(op.Marks, cfg.Bool(config.DeadLetterCopy)); err != nil {
+		if op.Marks, err = batch.fill(op.Marks, route.copies); err != nil {
 			return false, err
 		}
 		if err := l.send(ctx, to.Partitions[int(job.from.Index())%len(to.Partitions)].Group, batch.Builder); err != nil {
@@ -176,24 +175,24 @@ func (l *deadLetters) step(job letterJob) (more bool, err error) {
 	return true, err
 }
 
-// topic returns a topic that takes dead letters. No ACL applies to them, so the topic must agree.
-func (l *deadLetters) topic(ctx context.Context, img *metadata.Image, name string) (*metadata.Topic, error) {
-	layers, t := l.b.configLayers(img), img.Topics.At(name)
-	if prefix := layers.BrokerValue(config.DeadLetterPrefix); !strings.HasPrefix(name, prefix) {
-		return nil, wrongLetterTopic{fmt.Errorf("the group's %s must begin with %q", config.DeadLetterTopic, prefix)}
+// topic returns the topic at the end of a route, if letters may go there. It may create the topic.
+func (l *deadLetters) topic(ctx context.Context, img *metadata.Image, route letterRoute) (*metadata.Topic, error) {
+	if err := route.refusal(img, l.b.configLayers(img), l.b.policy(), l.b.may); err != nil {
+		return nil, wrongLetterTopic{err}
 	}
-	if t == nil && strings.EqualFold(layers.BrokerValue(config.DeadLetterAutoCreate), "true") {
-		ask := controller.NewTopic{Name: name, Partitions: -1, ReplicationFactor: -1, Configs: map[string]string{config.DeadLetterEnable: "true"}}
-		if _, err := resultAt(l.b.cfg.Controller.CreateTopics(ctx, []controller.NewTopic{ask}, false), 0); err != nil {
-			return nil, err
-		}
-		img, _ = latestImage(l.b, ctx)
-		t = img.Topics.At(name)
+	if t := img.Topics.At(route.letters); t != nil {
+		return t, nil
 	}
-	if t == nil || t.OfRegistry() || t.Mirror.ReadOnly() || !layers.Topic(t.Configs).Bool(config.DeadLetterEnable) {
-		return nil, wrongLetterTopic{fmt.Errorf("topic %q must exist, with %s=true", shortName(name), config.DeadLetterEnable)}
+	ask := controller.NewTopic{Name: route.letters, Partitions: -1, ReplicationFactor: -1, Configs: map[string]string{config.DeadLetterEnable: "true"}}
+	created, err := resultAt(l.b.cfg.Controller.CreateTopics(ctx, []controller.NewTopic{ask}, false), 0)
+	if err != nil {
+		return nil, err
 	}
-	return t, nil
+	img, _ = latestImage(l.b, ctx)
+	if t := img.TopicsByID.At(created.ID); t != nil {
+		return t, nil
+	}
+	return nil, fmt.Errorf("topic %q was created, but is not known here yet", route.letters)
 }
 
 func (l *deadLetters) send(ctx context.Context, raftGroup uint64, letters *record.Builder) error {

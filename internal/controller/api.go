@@ -103,6 +103,9 @@ type ConfigChange struct {
 	// KeepOnly, if not empty, removes the configs of a broker that neither it nor Ops name. A
 	// leader of an earlier release ignores it.
 	KeepOnly []string
+	// Director, unless it is the zero value, directs a group's dead letters from now on. The
+	// controller fills in its Topic. A leader of release 0.4.0 ignores it.
+	Director metadata.Director
 }
 
 // ConfigResult is the result of a ConfigChange. Results are in the order of the request.
@@ -169,7 +172,8 @@ func (c *Controller) CreatePartitions(ctx context.Context, topics []NewPartition
 func (c *Controller) AlterConfigs(ctx context.Context, changes []ConfigChange, validateOnly bool) []ConfigResult {
 	ask := &controllerpb.AskAlterConfigs{Changes: make([]*controllerpb.AskAlterConfigs_Change, len(changes))}
 	for i, ch := range changes {
-		p := &controllerpb.AskAlterConfigs_Change{Type: int32(ch.Resource.Type), Resource: ch.Resource.Name, Replace: ch.Replace, KeepOnly: ch.KeepOnly}
+		p := &controllerpb.AskAlterConfigs_Change{Type: int32(ch.Resource.Type), Resource: ch.Resource.Name, Replace: ch.Replace, KeepOnly: ch.KeepOnly,
+			DirectorPrincipal: []byte(ch.Director.Principal), DirectorHost: ch.Director.Host}
 		for _, op := range ch.Ops {
 			p.Ops = append(p.Ops, &controllerpb.AskAlterConfigs_Op{Kind: int32(op.Kind), Name: op.Name, Value: op.Value})
 		}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -16,6 +17,7 @@ import (
 func (r *round) alterConfigs(d *decision, asked []*controllerpb.AskAlterConfigs_Change, mark metadata.RequestMark, done []byte) *controllerpb.Command {
 	op := &controllerpb.SetConfigs{}
 	groups, most := r.b.ConfiguredGroups(), r.c.cfg.Limits.ConfiguredGroups
+	directors := &controllerpb.ConfigUpdate{Node: -1}
 	var drained []int32 // by this command, which the builder does not have yet
 	r.each(d, mark, done, func(i int, already bool) (*controllerpb.Item, int, *Error) {
 		ch := asked[i]
@@ -23,7 +25,7 @@ func (r *round) alterConfigs(d *decision, asked []*controllerpb.AskAlterConfigs_
 			return nil, 0, nil
 		}
 		u, err := r.configUpdate(d, ch)
-		if err != nil || len(u.Set) == 0 && len(u.Remove) == 0 {
+		if err != nil {
 			return nil, 0, err
 		}
 		if u.Group != "" && len(u.Set) > 0 && len(r.b.GroupConfigs(u.Group)) == 0 {
@@ -39,15 +41,27 @@ func (r *round) alterConfigs(d *decision, asked []*controllerpb.AskAlterConfigs_
 			}
 			drained = append(drained, u.Node)
 		}
-		op.Updates = append(op.Updates, u)
-		return nil, proto.Size(u) + 4, nil
+		bytes := 0
+		if u.Group != "" {
+			bytes += r.updateDirector(directors, ch, u)
+		}
+		if changesConfigs(u) {
+			op.Updates = append(op.Updates, u)
+			bytes += proto.Size(u) + 4
+		}
+		return nil, bytes, nil
 	})
+	if changesConfigs(directors) {
+		op.Updates = append(op.Updates, directors)
+	}
 	if len(op.Updates) == 0 {
 		return nil
 	}
 	r.places = nil // it says which nodes are drained
 	return &controllerpb.Command{Op: &controllerpb.Command_SetConfigs{SetConfigs: op}}
 }
+
+func changesConfigs(u *controllerpb.ConfigUpdate) bool { return len(u.Set) > 0 || len(u.Remove) > 0 }
 
 // configUpdate decides one resource: the configs to set and to remove, as a difference to the
 // current ones.
@@ -145,9 +159,12 @@ func (r *round) narrowBounds() bool { return r.c.cfg.WideBounds != nil && !r.c.c
 // that an operator can still drain a node or name a super user.
 const freeBrokerConfigBytes = 16 << 10
 
+// configBytes returns the size of the configs that clients have set.
 func configBytes(configs map[string]string) (n int) {
 	for name, value := range configs {
-		n += len(name) + len(value)
+		if !strings.HasPrefix(name, metadata.DirectorPrefix) {
+			n += len(name) + len(value)
+		}
 	}
 	return n
 }

@@ -174,7 +174,7 @@ type Image struct {
 	// loads has the nodes with replicas. It is nil if there are none.
 	loads map[int32]Load
 	// BrokerConfigs holds the configs that are set at run time, by node and name. Node -1 stands
-	// for all nodes.
+	// for all nodes, and also holds the Director of each group with dead letters.
 	BrokerConfigs map[int32]map[string]string
 	// GroupConfigs holds the configs that are set on consumer groups, by group and name.
 	GroupConfigs cow.Map[string, map[string]string]

@@ -27,5 +27,5 @@ const (
 	NeedsAllVotes Cause = "caching"    // after a crash with write.caching, a majority elects nobody
 	Recovering    Cause = "recovering" // the leader of the metadata says what a recovery waits for
 	Regrowing     Cause = "regrowing"  // after a recovery, the partition has yet to get its replicas back
-	LettersWait   Cause = "letters"    // a share group's topic for dead letters takes none
+	LettersWait   Cause = "letters"    // a share group's dead letters lack a topic that takes them, or a permission
 )

@@ -70,6 +70,9 @@ func (s *Cluster) Audit(ctx context.Context) (*Audit, error) {
 	}
 	a.Cluster, a.SuperUsers = o.cluster, slices.Sorted(maps.Keys(super))
 	a.permissions(modes)
+	if err := a.letters(ctx, s); err != nil {
+		return nil, err
+	}
 	return a, nil
 }
 

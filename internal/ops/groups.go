@@ -73,7 +73,7 @@ type GroupDetail struct {
 	TotalLag    int64          `json:"total_lag"` // see addLag
 	// Unknown counts the partitions whose lag is not known, and is not in TotalLag.
 	Unknown int `json:"unknown,omitempty"`
-	// Only streams groups have these. Statuses say why the group does not work as usual.
+	// Statuses say why the group does not work as usual. Only streams groups have Tasks.
 	Statuses []string `json:"statuses,omitempty"`
 	Tasks    []Task   `json:"tasks,omitempty"`
 }

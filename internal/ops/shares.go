@@ -68,6 +68,7 @@ func describeShares(ctx context.Context, s *Cluster, names []string) (out []Grou
 			out = append(out, g.detail(at.Offsets, ends))
 		}
 	}
+	addLetterStatuses(ctx, s, out)
 	return out, others, errors.Join(errs...)
 }
 

@@ -4698,9 +4698,13 @@ type AskAlterConfigs_Change struct {
 	Ops     []*AskAlterConfigs_Op `protobuf:"bytes,4,rep,name=ops,proto3" json:"ops,omitempty"`
 	// If not empty, the configs that are not named here or by ops are removed. A leader of an
 	// earlier release ignores it.
-	KeepOnly      []string `protobuf:"bytes,5,rep,name=keep_only,json=keepOnly,proto3" json:"keep_only,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	KeepOnly []string `protobuf:"bytes,5,rep,name=keep_only,json=keepOnly,proto3" json:"keep_only,omitempty"`
+	// The user who directs the group's dead letters with this change, and its IP address. Empty if
+	// the change does not direct them. A leader of release 0.4.0 ignores both.
+	DirectorPrincipal []byte `protobuf:"bytes,6,opt,name=director_principal,json=directorPrincipal,proto3" json:"director_principal,omitempty"`
+	DirectorHost      string `protobuf:"bytes,7,opt,name=director_host,json=directorHost,proto3" json:"director_host,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *AskAlterConfigs_Change) Reset() {
@@ -4766,6 +4770,20 @@ func (x *AskAlterConfigs_Change) GetKeepOnly() []string {
 		return x.KeepOnly
 	}
 	return nil
+}
+
+func (x *AskAlterConfigs_Change) GetDirectorPrincipal() []byte {
+	if x != nil {
+		return x.DirectorPrincipal
+	}
+	return nil
+}
+
+func (x *AskAlterConfigs_Change) GetDirectorHost() string {
+	if x != nil {
+		return x.DirectorHost
+	}
+	return ""
 }
 
 type AskAlterConfigs_Op struct {
@@ -5380,15 +5398,17 @@ const file_controller_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x05R\x05count\x12B\n" +
 	"\vassignments\x18\x03 \x03(\v2 .chronik.controller.v1.PlacementR\vassignments\x12\x19\n" +
-	"\bfor_link\x18F \x01(\bR\aforLink\"\xdc\x02\n" +
+	"\bfor_link\x18F \x01(\bR\aforLink\"\xb0\x03\n" +
 	"\x0fAskAlterConfigs\x12G\n" +
-	"\achanges\x18\x01 \x03(\v2-.chronik.controller.v1.AskAlterConfigs.ChangeR\achanges\x1a\xac\x01\n" +
+	"\achanges\x18\x01 \x03(\v2-.chronik.controller.v1.AskAlterConfigs.ChangeR\achanges\x1a\x80\x02\n" +
 	"\x06Change\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\x05R\x04type\x12\x1a\n" +
 	"\bresource\x18\x02 \x01(\tR\bresource\x12\x18\n" +
 	"\areplace\x18\x03 \x01(\bR\areplace\x12;\n" +
 	"\x03ops\x18\x04 \x03(\v2).chronik.controller.v1.AskAlterConfigs.OpR\x03ops\x12\x1b\n" +
-	"\tkeep_only\x18\x05 \x03(\tR\bkeepOnly\x1aQ\n" +
+	"\tkeep_only\x18\x05 \x03(\tR\bkeepOnly\x12-\n" +
+	"\x12director_principal\x18\x06 \x01(\fR\x11directorPrincipal\x12#\n" +
+	"\rdirector_host\x18\a \x01(\tR\fdirectorHost\x1aQ\n" +
 	"\x02Op\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\x05R\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x19\n" +

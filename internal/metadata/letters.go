@@ -1,0 +1,60 @@
+package metadata
+
+import (
+	"encoding/json"
+
+	"github.com/chronik-go/chronik/internal/auth"
+)
+
+// Director is the user who has directed a group's dead letters to a topic. They are written with
+// the permissions that this user has at that time.
+type Director struct {
+	Principal auth.Principal `json:"principal"`
+	// Host is the IP address that the user came from, for ACLs that name one.
+	Host string `json:"host"`
+	// Topic is the topic for the letters. The Director does not count for another one, which a
+	// leader of release 0.4.0 may have stored since.
+	Topic string `json:"topic"`
+}
+
+// DirectorPrefix and a group's id are the name under which its Director is stored, as JSON, among
+// the configs for all brokers. Nodes of release 0.4.0 keep a name there that they do not know, also
+// in backups, while among a group's own configs it would make them refuse every further change. No
+// release shows such a name to clients, or lets them set or remove it.
+const DirectorPrefix = "dead.letter.director/"
+
+// Encode returns the stored form.
+func (d Director) Encode() string {
+	text, _ := json.Marshal(d) // texts can't fail
+	return string(text)
+}
+
+// DirectorOf returns who has directed a group's dead letters to a topic, by the configs for all
+// brokers. ok is false if release 0.4.0 has stored the group's config.
+func DirectorOf(forAll map[string]string, group, topic string) (d Director, ok bool) {
+	if json.Unmarshal([]byte(forAll[DirectorPrefix+group]), &d) != nil || d.Topic != topic {
+		return Director{}, false
+	}
+	return d, true
+}
+
+// LettersTag is the number of a tagged field of DescribeCluster with JSON. The request has a
+// LettersQuery there, and the answer a LettersStatus.
+const LettersTag = 0x63_687a
+
+// LettersQuery asks about the dead letters of share groups.
+type LettersQuery struct {
+	// Jobs has the topics of the groups' jobs, by group. It asks for LettersStatus.Refused.
+	Jobs map[string][]string `json:"jobs,omitempty"`
+	// Unchecked asks for LettersStatus.Unchecked.
+	Unchecked bool `json:"unchecked,omitempty"`
+}
+
+// LettersStatus answers a LettersQuery, as far as the client may see it.
+type LettersStatus struct {
+	// Refused says why dead letters can't be written, by group and by the topic of the jobs.
+	Refused map[string]map[string]string `json:"refused,omitempty"`
+	// Unchecked has the topic for dead letters of each group that has no Director. No ACL applies
+	// to these letters.
+	Unchecked map[string]string `json:"unchecked,omitempty"`
+}
