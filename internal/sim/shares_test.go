@@ -150,6 +150,43 @@ func TestShareGroupsOfAFullPartitionSurviveASnapshot(t *testing.T) {
 	})
 }
 
+// scatteredRetries returns an operation that gives a new group as many ranges as it may have.
+func scatteredRetries(created share.Op) share.Op {
+	op := share.Op{Kind: share.Settle, Group: created.Group, Stamp: created.Stamp}
+	for at := created.Start; len(op.Marks) < 200_000; at += 10 {
+		op.Marks = append(op.Marks, share.Mark{First: at, End: at + 1, Fate: share.Fate{Count: 1}},
+			share.Mark{First: at + 1, End: at + 10, Fate: share.Fate{Status: share.Done}})
+	}
+	return op
+}
+
+func TestScatteredRetriesSurviveASnapshotAndARestart(t *testing.T) {
+	s := newQueueTrial(t)
+	s.Kill(3)
+	created := creation("large")
+	for _, op := range []share.Op{created, scatteredRetries(created)} {
+		s.must(s.outcome(1, func(done func(error)) { s.on(1).Commit(op, done) }))
+	}
+	var want []byte
+	s.on(1).Read(func(st *share.State, _ uint64) { want = st.Encode() })
+	for range 100 {
+		s.put("k=" + strings.Repeat("x", 8<<10))
+	}
+	s.must(s.Run(time.Second))
+	s.must(s.Start(3))
+	s.must(s.AwaitCount("snapshot installed", 1))
+	s.must(s.Run(time.Second))
+	s.Kill(3)
+	s.must(s.Start(3))
+	s.must(s.Run(time.Second))
+	s.lead(3, "t")
+	s.on(3).Read(func(st *share.State, _ uint64) {
+		if got := st.Encode(); string(got) != string(want) || len(want) < 800_000 {
+			t.Errorf("the state has %d bytes, and had %d", len(got), len(want))
+		}
+	})
+}
+
 func TestShareMembersUnderFaults(t *testing.T) {
 	for seed, runs := uint64(firstShareSeed), 0; runs < 2; seed++ {
 		r := Run(Options{Seed: seed, Brief: true})

@@ -551,7 +551,9 @@ func TestARestoredClusterHasItsShareGroupsAndNewNumbers(t *testing.T) {
 	starts := map[string]int64{"behind": 4, "ahead": 15}
 	s.w.Nodes[0].Process.Callback(func() {
 		for _, id := range []string{"behind", "ahead"} {
-			p.Shares().Commit(share.Op{Kind: share.Create, Group: id, Stamp: share.Stamp{Log: 9, Term: 1}, Start: starts[id]}, nil)
+			created := share.Op{Kind: share.Create, Group: id, Stamp: share.Stamp{Log: 9, Term: 1}, Start: starts[id]}
+			p.Shares().Commit(created, nil)
+			p.Shares().Commit(scatteredRetries(created), nil) // The restore carries the whole state in one entry.
 		}
 	})
 	s.must(s.Run(30 * time.Second)) // until the list is saved for the next sweep

@@ -61,7 +61,7 @@ func (q *Queue) Acknowledge(member string, via int64, acks []Ack, now time.Durat
 	}
 	for _, r := range held {
 		if tally[r.v] += r.end - r.first; r.v == Renew {
-			q.holds.set(r.first, r.end, hold{locked, via, member, now + q.Settings.LockDuration})
+			q.setHold(r.first, r.end, hold{locked, via, member, now + q.Settings.LockDuration})
 		} else {
 			q.endLock(r.first, r.end, [...]Status{Gap: Done, Accept: Done, Release: Available, Reject: Rejected}[r.v])
 		}

@@ -90,7 +90,7 @@ func TestLocksAreBoundedIfGroupsRenewEveryOtherRecord(t *testing.T) {
 			acks = append(acks, Ack{at, at, []int8{Renew}})
 		}
 		_ = q.Acknowledge("m", 0, acks, 1, new(Tally))
-		size += len(q.holds) * int(unsafe.Sizeof(run[hold]{}))
+		size += q.holds.runs * int(unsafe.Sizeof(run[hold]{}))
 	}
 	if size > 2*maxBytes {
 		t.Fatalf("the locks of 200 groups take %d MiB, and the partition counts %d KiB", size>>20, s.Bytes()>>10)

@@ -8,35 +8,36 @@ import "slices"
 func (s *State) Dead(id string, most int64) Op {
 	op := Op{Kind: Settle, Group: id, Marks: deadMarks(s.owed[id], most)}
 	if g := s.groups[id]; g != nil && len(op.Marks) == 0 {
-		op.Stamp, op.Marks = g.begun, deadMarks(g.fates, most)
+		op.Stamp, op.Marks = g.begun, deadMarks(g.dead, most)
 	}
 	return op
 }
 
-func deadMarks(fates ranges[Fate], most int64) (marks []Mark) {
-	for _, r := range fates {
-		if n := min(r.end-r.first, most); n > 0 && r.v.Status.Dead() {
-			marks, most = append(marks, Mark{r.first, r.first + n, r.v}), most-n
+// deadMarks returns the first of the dead records, no more than most.
+func deadMarks(dead ranges[Fate], most int64) (marks []Mark) {
+	for r := range dead.all() {
+		n := min(r.end-r.first, most)
+		if n <= 0 {
+			break
 		}
+		marks = append(marks, Mark{r.first, r.first + n, r.v})
+		most -= n
 	}
 	return marks
 }
 
 // Waiting returns the sorted ids of the groups with dead records, and the number of these records.
 func (s *State) Waiting() (groups []string, records int64) {
-	add := func(id string, fates ranges[Fate]) {
-		before := records
-		for _, r := range fates {
-			if r.v.Status.Dead() {
-				records += r.end - r.first
-			}
+	add := func(id string, dead ranges[Fate]) {
+		for r := range dead.all() {
+			records += r.end - r.first
 		}
-		if records > before {
+		if dead.runs > 0 {
 			groups = append(groups, id)
 		}
 	}
 	for id, g := range s.groups {
-		add(id, g.fates)
+		add(id, g.dead)
 	}
 	for id, fates := range s.owed {
 		add(id, fates)
@@ -48,7 +49,7 @@ func (s *State) Waiting() (groups []string, records int64) {
 // owe adds the dead records among marks to State.owed, and removes the others from it.
 func (s *State) owe(id string, marks []Mark) {
 	fates := s.owed[id]
-	if len(fates) > 0 {
+	if fates.runs > 0 {
 		s.bytes -= groupSize(id, fates)
 		delete(s.owed, id)
 	}
@@ -58,7 +59,7 @@ func (s *State) owe(id string, marks []Mark) {
 		}
 		fates.set(m.First, m.End, m.Fate)
 	}
-	if len(fates) == 0 {
+	if fates.runs == 0 {
 		return
 	}
 	if s.owed == nil {

@@ -68,7 +68,7 @@ func (s *State) Encode() (b []byte) {
 	for _, id := range s.Groups() {
 		g := s.groups[id]
 		marks = marks[:0]
-		for _, r := range g.fates {
+		for r := range g.fates.all() {
 			marks = append(marks, Mark{r.first, r.end, r.v})
 		}
 		b = (&Op{Kind: Create, Group: id, Stamp: g.last, Start: g.start}).Append(b)

@@ -3,7 +3,6 @@ package share
 import (
 	"cmp"
 	"math"
-	"slices"
 	"time"
 )
 
@@ -18,11 +17,8 @@ type Settings struct {
 }
 
 const (
-	maxDelay = time.Hour
 	// maxExcess bounds the records that are locked beyond a limit in order to complete a batch.
 	maxExcess = 5_000
-	// takenBytes is what a record may cost between its lock and its commit: a hold and a range.
-	takenBytes = 56 + rangeBytes
 )
 
 // hold is the reason why the leader does not deliver a record that is available in the State.
@@ -30,7 +26,7 @@ type hold struct {
 	why    reason
 	via    int64         // with locked: see Take.Via
 	member string        // with reading and locked
-	until  time.Duration // with locked and delayed
+	until  time.Duration // with locked
 }
 
 type reason uint8
@@ -39,7 +35,7 @@ const (
 	reading  reason = iota + 1 // a fetch is about to lock it, so others read elsewhere
 	locked                     // a member has it
 	settling                   // its mark is on the way into the log (KAFKA-19476)
-	delayed                    // it waits for its next delivery
+	skipping                   // the same for offsets without records, which cost no memory each
 )
 
 // Queue is a leader's view of one group. Its methods gather marks, which the leader takes with
@@ -49,11 +45,15 @@ type Queue struct {
 	state    *State
 	id       string
 	group    *group
-	holds    ranges[hold]
 	marks    []Mark
-	// taken counts the records that are locked or settling, and total those of all groups.
-	taken int64
-	total *int64
+	holds    ranges[hold] // few, because the locks are bounded
+	delays   delays
+	// barred has the offsets that are held or delayed, and those that are known to be finished or
+	// dead. Its runs merge, so next passes any number of them in one step.
+	barred ranges[bool]
+	locks  int64  // records that are reading or locked
+	taken  int64  // records that are locked or settling
+	total  *int64 // State.held
 }
 
 // NewQueue returns a queue without locks, or ErrNoState.
@@ -61,79 +61,67 @@ func NewQueue(s *State, id string) (*Queue, error) {
 	if s.groups[id] == nil {
 		return nil, ErrNoState
 	}
-	s.taken = cmp.Or(s.taken, new(int64))
-	return &Queue{state: s, id: id, group: s.groups[id], total: s.taken}, nil
+	s.held = cmp.Or(s.held, new(int64))
+	return &Queue{state: s, id: id, group: s.groups[id], total: s.held}, nil
 }
 
 // Valid reports whether the group has been neither reset nor deleted since NewQueue.
 func (q *Queue) Valid() bool { return q.state.groups[q.id] == q.group }
 
 // Locks returns how many records are locked, or about to be.
-func (q *Queue) Locks() (n int64) {
-	for i := range q.holds {
-		if r := &q.holds[i]; r.v.why <= locked {
-			n += r.end - r.first
-		}
-	}
-	return n
-}
+func (q *Queue) Locks() int64 { return q.locks }
 
 // next returns the first records between from and end that can be delivered, with equal counts.
 func (q *Queue) next(from, end int64) (m Mark, ok bool) {
 	for from = max(from, q.group.start); from < end; {
-		fate, fateEnd := q.group.fates.at(from)
-		if fate.Status != Available {
-			from = fateEnd
+		barred, barEnd := q.barred.at(from)
+		if barred {
+			from = barEnd
 			continue
 		}
-		h, holdEnd := q.holds.at(from)
-		if h.why == 0 {
-			return Mark{from, min(fateEnd, holdEnd, end), fate}, true
+		fate, fateEnd := q.group.fates.at(from)
+		if fate.Status == Available {
+			return Mark{from, min(fateEnd, barEnd, end), fate}, true
 		}
-		from = holdEnd
+		q.barred.set(from, fateEnd, true) // A status only rises.
 	}
 	return m, false
 }
 
-// ration returns how many records the group may have taken, and how many ranges it may have before
-// it gets only its oldest records. Acks can give each record a range of its own, and are never
-// refused. So a partition is full once that would make its state exceed maxBytes.
-func (q *Queue) ration() int64 {
-	if int64(q.state.bytes)+*q.total*takenBytes < maxBytes {
-		return math.MaxInt32
-	}
-	return max(16, maxBytes/2/takenBytes/int64(max(len(q.state.groups), 1)))
-}
-
-// room returns how many more records may be locked.
-func (q *Queue) room() int64 { return min(q.Settings.MaxLocks-q.Locks(), q.ration()-q.taken) }
-
-// recount follows each change that takes or frees records.
-func (q *Queue) recount() {
-	*q.total, q.taken = *q.total-q.taken, 0
-	for i := range q.holds {
-		if r := &q.holds[i]; r.v.why == locked || r.v.why == settling {
-			q.taken += r.end - r.first
+// setHold gives a hold to the offsets from first to below end, and bars them. With the zero hold
+// they stay barred.
+func (q *Queue) setHold(first, end int64, h hold) {
+	for r := range q.holds.pieces(first, end) {
+		q.count(r.v.why, r.first-r.end)
+		if r.v.why == 0 {
+			q.barred.set(r.first, r.end, true)
 		}
 	}
-	*q.total += q.taken
+	q.count(h.why, end-first)
+	q.holds.set(first, end, h)
 }
 
-// Close forgets the locks of a queue that is not used any more.
-func (q *Queue) Close() {
-	q.holds = nil
-	q.recount()
-}
-
-// window returns end, or a lower offset if the state must not grow.
-func (q *Queue) window(end int64) int64 {
-	switch start := q.group.start; {
-	case int64(len(q.group.fates)) > q.ration():
-		return start + min(end-start, q.ration())
-	case max(len(q.group.fates), len(q.holds)) >= maxRanges:
-		return start + min(end-start, q.Settings.MaxLocks)
+// count adds n records that are held for a reason to the counters.
+func (q *Queue) count(why reason, n int64) {
+	if why == reading || why == locked {
+		q.locks += n
 	}
-	return end
+	if why == locked || why == settling {
+		q.taken += n
+		*q.total += n * takenBytes
+	}
+}
+
+// free lets held records be delivered.
+func (q *Queue) free(first, end int64) {
+	q.setHold(first, end, hold{})
+	q.barred.set(first, end, false)
+}
+
+// Close forgets the locks and delays of a queue that is not used any more.
+func (q *Queue) Close() {
+	*q.total -= q.taken*takenBytes + int64(len(q.delays))*delayBytes
+	*q = Queue{Settings: q.Settings, state: q.state, id: q.id, group: q.group, total: new(int64)}
 }
 
 // Ready returns how many records below end could be locked, and counts no further than most.
@@ -152,9 +140,9 @@ func (q *Queue) Ready(end, most int64) (n int64) {
 // Blocks reports whether all locks are in use and the member has some, and the age of its latest.
 func (q *Queue) Blocks(member string, now time.Duration) (age time.Duration, ok bool) {
 	var until time.Duration
-	for i := range q.holds {
-		if h := &q.holds[i].v; h.why == locked && h.member == member {
-			until = max(until, h.until)
+	for r := range q.holds.all() {
+		if r.v.why == locked && r.v.member == member {
+			until = max(until, r.v.until)
 		}
 	}
 	return now - (until - q.Settings.LockDuration), until > 0 && q.room() <= 0
@@ -192,12 +180,12 @@ func (q *Queue) Reserve(t *Take, from, end int64) (m Mark, ok bool) {
 		return m, false
 	}
 	m.End = m.First + n
-	q.holds.set(m.First, m.End, hold{why: reading, member: t.Member})
+	q.setHold(m.First, m.End, hold{why: reading, member: t.Member})
 	return m, true
 }
 
 // Unreserve undoes Reserve.
-func (q *Queue) Unreserve(m Mark) { q.holds.set(m.First, m.End, hold{}) }
+func (q *Queue) Unreserve(m Mark) { q.free(m.First, m.End) }
 
 // Lock locks available records of the batch with the offsets from first to below end. It appends
 // them to got, with the counts of this delivery.
@@ -209,7 +197,6 @@ func (q *Queue) Lock(t *Take, first, end int64, now time.Duration, got []Mark) [
 	if !t.Exact {
 		most = min(most+maxExcess, t.Taken+q.ration()-q.taken)
 	}
-	defer q.recount()
 	end = q.window(end)
 	for m, ok := q.next(first, end); ok; m, ok = q.next(m.End, end) {
 		if m.Count >= q.Settings.DeliveryLimit { // The limit was lowered.
@@ -224,7 +211,7 @@ func (q *Queue) Lock(t *Take, first, end int64, now time.Duration, got []Mark) [
 			t.Most, t.Exact = min(t.Most, company), true
 		}
 		m.End, m.Count = min(m.End, m.First+most-t.Taken), m.Count+1
-		q.holds.set(m.First, m.End, hold{locked, t.Via, t.Member, now + q.Settings.LockDuration})
+		q.setHold(m.First, m.End, hold{locked, t.Via, t.Member, now + q.Settings.LockDuration})
 		t.Taken += m.End - m.First
 		got = appendMark(got, m)
 	}
@@ -241,21 +228,20 @@ func appendMark(to []Mark, m Mark) []Mark {
 
 // Unlock takes back locks of which the member has never heard. No delivery is counted.
 func (q *Queue) Unlock(member string, got []Mark) {
-	defer q.recount()
 	for _, m := range got {
-		q.holds.update(m.First, m.End, func(h hold) hold {
-			if h.why == locked && h.member == member {
-				return hold{}
+		for r := range q.holds.pieces(m.First, m.End) {
+			if r.v.why == locked && r.v.member == member {
+				q.free(r.first, r.end)
 			}
-			return h
-		})
+		}
 	}
 }
 
 // Skip marks offsets as done that have no record to deliver.
 func (q *Queue) Skip(first, end int64) {
 	for m, ok := q.next(first, end); ok; m, ok = q.next(m.End, end) {
-		q.settle(Mark{m.First, m.End, Fate{Status: Done}})
+		q.setHold(m.First, m.End, hold{why: skipping})
+		q.marks = appendMark(q.marks, Mark{m.First, m.End, Fate{Status: Done}})
 	}
 }
 
@@ -263,7 +249,7 @@ func (q *Queue) settle(m Mark) {
 	if m.Status == Done {
 		m.Fate = Fate{Status: Done}
 	}
-	q.holds.set(m.First, m.End, hold{why: settling})
+	q.setHold(m.First, m.End, hold{why: settling})
 	q.marks = appendMark(q.marks, m)
 }
 
@@ -280,35 +266,40 @@ func (q *Queue) endLock(first, end int64, status Status) {
 	}
 }
 
-// Release ends the locks that a member has taken through one session.
-func (q *Queue) Release(member string, via int64) {
-	for _, r := range slices.Clone(q.holds) {
-		if r.v.why == locked && r.v.member == member && r.v.via == via {
-			q.endLock(r.first, r.end, Available)
+// endLocks ends the locks that match without an answer, and returns the number of their records.
+func (q *Queue) endLocks(match func(hold) bool) (n int64) {
+	var ended []run[hold]
+	for r := range q.holds.all() {
+		if r.v.why == locked && match(r.v) {
+			ended = append(ended, r)
 		}
 	}
+	for _, r := range ended {
+		q.endLock(r.first, r.end, Available)
+		n += r.end - r.first
+	}
+	return n
+}
+
+// Release ends the locks that a member has taken through one session.
+func (q *Queue) Release(member string, via int64) {
+	q.endLocks(func(h hold) bool { return h.member == member && h.via == via })
 }
 
 // Expire ends the locks and delays whose time is over. It returns the number of these locks.
 func (q *Queue) Expire(now time.Duration) (expired int64) {
-	for _, r := range slices.Clone(q.holds) {
-		switch {
-		case r.v.until > now:
-		case r.v.why == locked:
-			q.endLock(r.first, r.end, Available)
-			expired += r.end - r.first
-		case r.v.why == delayed:
-			q.holds.set(r.first, r.end, hold{})
-		}
-	}
-	return expired
+	q.endDelays(now)
+	return q.endLocks(func(h hold) bool { return h.until <= now })
 }
 
 // Due returns when Expire has something to do next, 0 for never.
 func (q *Queue) Due() (at time.Duration) {
-	for i := range q.holds {
-		if until := q.holds[i].v.until; until > 0 && (at == 0 || until < at) {
-			at = until
+	if len(q.delays) > 0 {
+		at = q.delays[0].until
+	}
+	for r := range q.holds.all() {
+		if r.v.why == locked && (at == 0 || r.v.until < at) {
+			at = r.v.until
 		}
 	}
 	return at
@@ -324,15 +315,16 @@ func (q *Queue) Changes() Op {
 
 // Applied is called once for a result of Changes, when the State has applied it.
 func (q *Queue) Applied(op *Op, now time.Duration) {
-	defer q.recount()
 	for _, m := range op.Marks {
-		var h hold
-		if d := q.Settings.Delay; d > 0 && m.Status == Available {
-			for n := m.Count; n > 1 && d < maxDelay; n-- {
-				d *= 2
-			}
-			h = hold{why: delayed, until: now + min(d, maxDelay)}
+		switch {
+		case m.Status != Available:
+			q.setHold(m.First, m.End, hold{})
+		case q.Settings.Delay > 0:
+			q.setHold(m.First, m.End, hold{})
+			q.delay(m, now)
+		default:
+			q.free(m.First, m.End)
 		}
-		q.holds.set(m.First, m.End, h)
 	}
+	q.barred.set(0, q.group.start, true) // This leaves one run below the start.
 }

@@ -1,6 +1,7 @@
 package share
 
 import (
+	"iter"
 	"math"
 	"slices"
 	"sort"
@@ -13,16 +14,98 @@ type run[V comparable] struct {
 }
 
 // ranges maps offsets to values. Its runs ascend, none has the zero value, and neighbours that
-// touch differ. So equal mappings have equal runs.
-type ranges[V comparable] []run[V]
+// touch differ. So equal mappings have equal runs. They are kept in blocks, so that a change moves
+// only the runs near it.
+type ranges[V comparable] struct {
+	blocks []block[V] // only the last one can have fewer than minBlock runs
+	runs   int
+}
+
+// A block is split once it has more than maxBlock runs, and joins the next one below minBlock.
+const minBlock, maxBlock = 16, 64
+
+// blockAfter returns the index of the first block that ends above offset, or else of the last one.
+func (r *ranges[V]) blockAfter(offset int64) int {
+	return sort.Search(len(r.blocks)-1, func(i int) bool {
+		b := r.blocks[i]
+		return b[len(b)-1].end > offset
+	})
+}
+
+// at returns the value of an offset, and the next offset with another value.
+func (r *ranges[V]) at(offset int64) (v V, end int64) {
+	if r.runs == 0 {
+		return v, math.MaxInt64
+	}
+	return r.blocks[r.blockAfter(offset)].at(offset)
+}
+
+// set gives a value to the offsets from first to below end.
+func (r *ranges[V]) set(first, end int64, v V) {
+	if first >= end {
+		return
+	}
+	if r.blocks == nil {
+		r.blocks = make([]block[V], 1)
+	}
+	i, j := r.blockAfter(first-1), r.blockAfter(end)
+	for _, b := range r.blocks[i : j+1] {
+		r.runs -= len(b)
+	}
+	b := r.blocks[i]
+	if j > i { // The blocks between these two are overwritten whole.
+		b = append(b, r.blocks[j]...)
+	}
+	b.set(first, end, v)
+	r.runs += len(b)
+	if len(b) < minBlock && j+1 < len(r.blocks) {
+		j++
+		b = append(b, r.blocks[j]...)
+	}
+	if half := len(b) / 2; len(b) > maxBlock {
+		r.blocks = slices.Replace(r.blocks, i, j+1, slices.Clone(b[:half]), slices.Clone(b[half:]))
+	} else {
+		r.blocks = slices.Replace(r.blocks, i, j+1, b)
+	}
+}
+
+// all yields the runs. The caller must not change them meanwhile.
+func (r *ranges[V]) all() iter.Seq[run[V]] {
+	return func(yield func(run[V]) bool) {
+		for _, b := range r.blocks {
+			for _, x := range b {
+				if !yield(x) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// pieces yields the offsets from first to below end in pieces of one value, which may be the zero
+// value. The caller may set each piece that it gets.
+func (r *ranges[V]) pieces(first, end int64) iter.Seq[run[V]] {
+	return func(yield func(run[V]) bool) {
+		for at := first; at < end; {
+			v, next := r.at(at)
+			if !yield(run[V]{at, min(next, end), v}) {
+				return
+			}
+			at = next
+		}
+	}
+}
+
+// block has consecutive runs of a ranges.
+type block[V comparable] []run[V]
 
 // after returns the index of the first run that ends above offset.
-func (r ranges[V]) after(offset int64) int {
+func (r block[V]) after(offset int64) int {
 	return sort.Search(len(r), func(i int) bool { return r[i].end > offset })
 }
 
 // at returns the value of an offset, and the next offset with another value.
-func (r ranges[V]) at(offset int64) (v V, end int64) {
+func (r block[V]) at(offset int64) (v V, end int64) {
 	switch i := r.after(offset); {
 	case i == len(r):
 		return v, math.MaxInt64
@@ -34,10 +117,7 @@ func (r ranges[V]) at(offset int64) (v V, end int64) {
 }
 
 // set gives a value to the offsets from first to below end.
-func (r *ranges[V]) set(first, end int64, v V) {
-	if first >= end {
-		return
-	}
+func (r *block[V]) set(first, end int64, v V) {
 	all := *r
 	i := all.after(first - 1) // all[i:j] overlap or touch the offsets
 	j := i
@@ -63,18 +143,6 @@ func (r *ranges[V]) set(first, end int64, v V) {
 		add(run[V]{end, all[j-1].end, all[j-1].v})
 	}
 	if *r = slices.Replace(all, i, j, with...); cap(*r) > 4*len(*r)+16 {
-		*r = append(ranges[V](nil), *r...)
-	}
-}
-
-// update replaces the value of each offset from first to below end by the result of f.
-func (r *ranges[V]) update(first, end int64, f func(V) V) {
-	for first < end {
-		v, next := r.at(first)
-		next = min(next, end)
-		if w := f(v); w != v {
-			r.set(first, next, w)
-		}
-		first = next
+		*r = append(block[V](nil), *r...)
 	}
 }

@@ -144,6 +144,19 @@ func compare(t *testing.T, q *Queue, model []modelRecord) int64 {
 	if got, _ := q.state.Progress("g", 0, n); got != want || q.Locks() != locks || q.Ready(n, n) != min(free, q.Settings.MaxLocks-locks) {
 		t.Fatalf("%+v, %d locks, %d ready; the model has %+v, %d locks, %d free", got, q.Locks(), q.Ready(n, n), want, locks, free)
 	}
+	var due time.Duration
+	var taken int64
+	for _, r := range model {
+		if r.until > 0 && (due == 0 || r.until < due) {
+			due = r.until
+		}
+		if r.holder != "" || r.next != nil {
+			taken++
+		}
+	}
+	if bytes := taken*takenBytes + int64(len(q.delays))*delayBytes; q.Due() != due || *q.total != bytes {
+		t.Fatalf("due at %d, %d bytes; the model has %d and %d", q.Due(), *q.total, due, bytes)
+	}
 	return want.Start
 }
 
@@ -198,8 +211,11 @@ func TestStateIsBounded(t *testing.T) {
 		op.Group = strconv.Itoa(i)
 		s.Apply(&op)
 	}
-	if len(q.group.fates) != maxRanges || len(s.Groups()) != MaxGroups || s.Check(&op) != ErrFull || len(s.Encode()) > s.Bytes() {
-		t.Errorf("%d ranges, %d groups, %v, %d bytes of %d", len(q.group.fates), len(s.Groups()), s.Check(&op), len(s.Encode()), s.Bytes())
+	if q.group.fates.runs != maxRanges || len(s.Groups()) != MaxGroups || s.Check(&op) != ErrFull || len(s.Encode()) > s.Bytes() {
+		t.Errorf("%d ranges, %d groups, %v, %d bytes of %d", q.group.fates.runs, len(s.Groups()), s.Check(&op), len(s.Encode()), s.Bytes())
+	}
+	if s.Limit(op.Group) != GroupLimit || s.Limit("g") != NoLimit {
+		t.Errorf("the refused group has the limit %q, and one with state %q", s.Limit(op.Group), s.Limit("g"))
 	}
 }
 

@@ -39,9 +39,12 @@ const (
 	MaxGroups = 10_000
 	// MaxID bounds the bytes of a group's id, which each of its operations carries.
 	MaxID = 255
-	// At maxRanges a group gets only its oldest records. For maxBytes see Queue.ration.
-	maxRanges = 10_000
-	maxBytes  = 16 << 20
+	// At maxRanges a group gets only its oldest records. Only leaders look at it, and replicas take
+	// any number of ranges within maxBytes.
+	maxRanges = 200_000
+	// maxBytes bounds the state of a partition, see Queue.ration. State.Check compares it with
+	// groupBytes and rangeBytes, so replicas of all releases must agree on these three.
+	maxBytes = 16 << 20
 	// maxDeleted is how many deleted groups are remembered, so that late calls do not revive them.
 	maxDeleted = 64
 	// groupBytes and rangeBytes are about the sizes in memory, and above those when encoded.
@@ -115,6 +118,7 @@ type group struct {
 	begun, last Stamp // of the operation that set start, and of the coordinator's last one
 	start       int64 // the first offset that is not done
 	fates       ranges[Fate]
+	dead        ranges[Fate] // those of fates that are dead, so that nobody has to search for them
 }
 
 // State has all share groups of a partition. The zero State has none.
@@ -125,8 +129,9 @@ type State struct {
 	// letters are written.
 	owed  map[string]ranges[Fate]
 	bytes int
-	// taken is the total of Queue.taken. It is not replicated, and nil until there is a queue.
-	taken *int64
+	// held is the total of the bytes that the queues need for their locks and delays. It is not
+	// replicated, and nil until there is a queue.
+	held *int64
 }
 
 // Bytes returns about how much memory the state takes, 0 if there has never been a group.
@@ -135,6 +140,9 @@ func (s *State) Bytes() int { return s.bytes }
 // Groups returns the ids of the groups, sorted.
 func (s *State) Groups() []string { return slices.Sorted(maps.Keys(s.groups)) }
 
+// Full reports whether the partition takes no further group.
+func (s *State) Full() bool { return len(s.groups) >= MaxGroups || s.bytes >= 2*maxBytes }
+
 // Check returns why an operation of the coordinator has no effect, or nil if it has or has had one.
 func (s *State) Check(op *Op) error {
 	g := s.groups[op.Group]
@@ -142,7 +150,7 @@ func (s *State) Check(op *Op) error {
 	switch {
 	case g != nil && later(g.last), slices.ContainsFunc(s.deleted, func(d Op) bool { return d.Group == op.Group && later(d.Stamp) }):
 		return ErrOvertaken
-	case g == nil && op.Kind != Delete && (len(s.groups) >= MaxGroups || s.bytes >= 2*maxBytes):
+	case g == nil && op.Kind != Delete && s.Full():
 		return ErrFull
 	}
 	return nil
@@ -180,7 +188,7 @@ func (f Fate) merge(o Fate) Fate {
 }
 
 func groupSize(id string, fates ranges[Fate]) int {
-	return groupBytes + len(id) + rangeBytes*len(fates)
+	return groupBytes + len(id) + rangeBytes*fates.runs
 }
 
 // put replaces a group, or removes it if g is nil.
@@ -188,7 +196,7 @@ func (s *State) put(id string, g *group) {
 	if old := s.groups[id]; old != nil {
 		s.bytes -= groupSize(id, old.fates)
 		delete(s.groups, id)
-		s.owe(id, deadMarks(old.fates, math.MaxInt64))
+		s.owe(id, deadMarks(old.dead, math.MaxInt64))
 	}
 	if g == nil {
 		return
@@ -210,13 +218,24 @@ func (s *State) remember(deletion Op) {
 
 // update changes fates, and moves the start past the records that are done.
 func (s *State) update(g *group, first, end int64, f func(Fate) Fate) {
-	before := len(g.fates)
-	g.fates.update(max(first, g.start), end, f)
+	before := g.fates.runs
+	for r := range g.fates.pieces(max(first, g.start), end) {
+		fate := f(r.v)
+		if fate == r.v {
+			continue
+		}
+		g.fates.set(r.first, r.end, fate)
+		if fate.Status.Dead() {
+			g.dead.set(r.first, r.end, fate)
+		} else if r.v.Status.Dead() {
+			g.dead.set(r.first, r.end, Fate{})
+		}
+	}
 	if fate, next := g.fates.at(g.start); fate.Status == Done {
 		g.fates.set(g.start, next, Fate{})
 		g.start = next
 	}
-	s.bytes += rangeBytes * (len(g.fates) - before)
+	s.bytes += rangeBytes * (g.fates.runs - before)
 }
 
 // Trim gives up the records below a new log start. Dead ones still get their dead letters.
@@ -256,7 +275,7 @@ func (s *State) Progress(id string, logStart, end int64) (Progress, error) {
 	}
 	p := Progress{Start: max(g.start, logStart)}
 	p.Lag = max(end-p.Start, 0)
-	for _, r := range g.fates {
+	for r := range g.fates.all() {
 		if r.v.Status != Available {
 			p.Lag -= max(r.end-max(r.first, p.Start), 0)
 		}
