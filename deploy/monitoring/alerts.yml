@@ -218,6 +218,16 @@ groups:
           description: >-
             Its members are gone, too few, or fail at their jobs. chronik group describe shows them.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikqueuegrows
+      - alert: ChronikQueueAtLimit
+        expr: sum by (job, group, topic, limit) (chronik_share_limited_partitions) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The limit on {{ $labels.limit }} keeps jobs of {{ $labels.topic }} from share group {{ $labels.group }}'
+          description: >-
+            More workers do not help. chronik group describe names the partitions and the remedy.
+          runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikqueueatlimit
       - alert: ChronikDeadLettersWait
         expr: chronik_share_dead_letters_waiting > 0
         for: 10m

@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/broker/proxy"
 	"github.com/chronik-go/chronik/internal/broker/wire"
 	"github.com/chronik-go/chronik/internal/group"
+	"github.com/chronik-go/chronik/internal/metadata"
 )
 
 // DescribeShareGroupOffsets (key 90), 0–1. KIP-932.
@@ -20,7 +21,8 @@ import (
 // v1  the lag (KIP-1226)
 //
 // The coordinator asks the leaders of the partitions. Null topics stand for all in which the group
-// has state. Without state, also in an unknown group or topic, start and lag are -1.
+// has state. Without state, also in an unknown group or topic, start and lag are -1. A partition
+// in which the group is at a limit has metadata.QueueLimitTag.
 func init() {
 	serve(api{
 		key: 90, min: 0, max: 1, handle: handleDescribeShareGroupOffsets,
@@ -101,6 +103,9 @@ func describeStarts(b *Broker, ctx context.Context, rc *RequestContext, g kmsg.D
 		p := into[i]
 		p.StartOffset, p.Lag, p.LeaderEpoch = r.Start, r.Lag, r.Epoch
 		p.ErrorCode, p.ErrorMessage = b.refusal(rc, kerr.ErrorForCode(r.Code))
+		if limit := r.Limit.String(); limit != "" {
+			p.UnknownTags.Set(metadata.QueueLimitTag, []byte(limit))
+		}
 	}
 	if all {
 		slices.SortFunc(out.Topics, func(a, b topicStarts) int { return cmp.Compare(a.Topic, b.Topic) })

@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
 	"slices"
 
@@ -120,6 +121,9 @@ func (op *shareRequest) begin() error {
 		err = coded(kerr.InvalidRequest, "a request that renews locks must have 0 for its limits of bytes, records and time")
 	default:
 		err = op.b.shares.sessions.enter(op, f.ForgottenTopicsData)
+		if errors.Is(err, kerr.ShareSessionLimitReached) {
+			op.b.shares.refusals.add(m.Group, op.b.cfg.Clock.Now())
+		}
 	}
 	if err == nil {
 		op.resolve(op.parts)

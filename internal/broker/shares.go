@@ -30,6 +30,7 @@ type Shares struct {
 	b        *Broker
 	configs  perImage[*sync.Map] // *shareConfig by group; under "" for groups without configs
 	sessions shareSessions
+	refusals sessionRefusals
 	letters  deadLetters
 }
 
@@ -166,7 +167,8 @@ func (s *Shares) change(c *group.ShareCall, each []error) {
 
 // askLeaders passes each item of a call to its partition's leader. It waits out an election.
 func (s *Shares) askLeaders(ctx context.Context, call *proxy.ShareCall) []proxy.ShareResult {
-	clk, unreached := s.b.cfg.Clock, proxy.ShareResult{Code: kerr.NotLeaderForPartition.Code, Start: -1, Lag: -1}
+	clk := s.b.cfg.Clock
+	unreached := proxy.ShareResult{ShareProgress: proxy.ShareProgress{Code: kerr.NotLeaderForPartition.Code, Start: -1, Lag: -1}}
 	results := slices.Repeat([]proxy.ShareResult{unreached}, len(call.Items))
 	for late := clk.Now().Add(reachWait); ; {
 		byNode := map[int32][]int{}
@@ -237,6 +239,7 @@ func (s *Shares) answerItem(ctx context.Context, call *proxy.ShareCall, it proxy
 		if at, _, err := p.Shares().Progress(call.Group); err == nil {
 			r.Start, r.Lag, r.Epoch = at.Start, at.Lag, p.LeaderEpoch()
 		}
+		r.Limit = s.Limit(p, call.Group)
 		return nil
 	}
 	if it.Start < 0 {

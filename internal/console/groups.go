@@ -165,7 +165,11 @@ func planOffsets(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	rows, err := r.PlanSeek(r.ctx, g.Group, only, partitions, to, 0)
+	seeker, err := r.Seeker(r.ctx, g.Group, false)
+	if err != nil {
+		return view{}, failure{400, err}
+	}
+	rows, err := r.PlanSeek(r.ctx, seeker, only, partitions, to, 0)
 	if to == "" {
 		err = errors.New("say where to: start, end, an offset, or a time such as yesterday, 2h or 2026-01-31T12:00")
 	}
@@ -253,21 +257,21 @@ func moveOffsets(r *request) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	now, _, err := r.GroupOffsets(r.ctx, name)
+	now, err := r.Seeker(r.ctx, name, false)
 	if err != nil {
 		return "", err
 	}
 	for _, s := range move.Rows {
 		at := kadm.OffsetResponse{}
 		at.At = -1
-		if o, ok := now.Lookup(s.Topic, s.Partition); ok {
+		if o, ok := now.Offsets.Lookup(s.Topic, s.Partition); ok {
 			at = o
 		}
 		if at.At != s.From || ids[s.Topic] != move.IDs[s.Topic] {
 			return "", errChanged
 		}
 	}
-	return string(path("/group", "name", name)), r.Seek(r.ctx, name, move.Rows)
+	return string(path("/group", "name", name)), r.Seek(r.ctx, now, move.Rows)
 }
 
 func planDeleteGroup(r *request) (view, error) {

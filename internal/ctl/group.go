@@ -144,17 +144,22 @@ func groupSeek(o *options) *cobra.Command {
 	var to, other, file string
 	var by int64
 	var partitions []int32
-	var execute bool
+	var execute, share bool
 	cmd := &cobra.Command{Use: "seek GROUP --to POSITION", Short: "Move a group's committed offsets", Args: cobra.ExactArgs(1),
 		Long: "Move a group's committed offsets. The group must have no members. Without --execute the command only shows the planned changes. " + ops.PositionHelp +
-			". --by moves each offset forward or back from its committed value. --to-group and --to-file take the offsets from elsewhere.",
+			". --by moves each offset forward or back from its committed value. --to-group and --to-file take the offsets from elsewhere. " +
+			"A group that does not exist is created: as a share group with --share, or if its name has configs of share groups, and otherwise as a consumer group.",
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			g, err := s.Seeker(ctx, args[0], share)
+			if err != nil {
+				return err
+			}
 			var rows []ops.Seek
 			given, err := givenOffsets(ctx, s, other, file)
 			if other == "" && file == "" {
-				rows, err = s.PlanSeek(ctx, args[0], topics, partitions, to, by)
+				rows, err = s.PlanSeek(ctx, g, topics, partitions, to, by)
 			} else if err == nil {
-				rows, err = ops.PlanSeekTo(ctx, s.Cluster, args[0], topics, partitions, given)
+				rows, err = ops.PlanSeekTo(ctx, s.Cluster, g, topics, partitions, given)
 			}
 			if err != nil {
 				return err
@@ -172,7 +177,7 @@ func groupSeek(o *options) *cobra.Command {
 				fmt.Fprintln(s.errs, "nothing was changed: --execute does it")
 				return nil
 			}
-			if err := s.Seek(ctx, args[0], rows); err != nil {
+			if err := s.Seek(ctx, g, rows); err != nil {
 				return err
 			}
 			fmt.Fprintf(s.errs, "%d offsets of group %s moved\n", len(rows), args[0])
@@ -185,6 +190,7 @@ func groupSeek(o *options) *cobra.Command {
 	f.StringVar(&other, "to-group", "", "move to the offsets of this group")
 	f.StringVar(&file, "to-file", "", "move to the offsets in this file: the output of chronik group offsets, or lines of topic, partition and offset; - is standard input")
 	f.Int64Var(&by, "by", 0, "move this many records forward, or back if negative")
+	f.BoolVar(&share, "share", false, "the group is a share group, also if it does not exist yet")
 	f.BoolVar(&execute, "execute", false, "make the change")
 	cmd.MarkFlagsMutuallyExclusive("to", "by", "to-group", "to-file")
 	cmd.MarkFlagsOneRequired("to", "by", "to-group", "to-file")

@@ -19,7 +19,7 @@ func groupLags(o *options) *cobra.Command {
 				all, err := s.Groups(ctx, nil, nil)
 				errs = append(errs, err)
 				for _, g := range all {
-					if g.Type == ops.ShareGroup || g.ProtocolType == "consumer" || g.ProtocolType == "" { // groups of other kinds, such as Kafka Connect's workers, read nothing
+					if g.Reads() {
 						names = append(names, g.Group)
 					}
 				}

@@ -16,13 +16,14 @@ import (
 type queueFigures struct {
 	group, topic string
 	lag, locks   int64
+	limited      map[share.Limit]int // partitions
 }
 
 // findQueues returns the figures of all pairs of a share group and a topic, the longest queue
 // first.
-func findQueues(partitions *partition.Manager) (all []*queueFigures) {
+func findQueues(c *Core) (all []*queueFigures) {
 	known := map[[2]string]*queueFigures{}
-	for _, p := range partitions.Partitions() {
+	for _, p := range c.partitions.Partitions() {
 		var groups []string
 		if p.Leading() != 0 {
 			p.Shares().Read(func(st *share.State, _ uint64) { groups = st.Groups() })
@@ -32,21 +33,66 @@ func findQueues(partitions *partition.Manager) (all []*queueFigures) {
 			key := [2]string{id, p.Topic()}
 			f := known[key]
 			if f == nil {
-				f = &queueFigures{group: id, topic: p.Topic()}
+				f = &queueFigures{group: id, topic: p.Topic(), limited: map[share.Limit]int{}}
 				known[key], all = f, append(all, f)
 			}
 			f.lag, f.locks = f.lag+at.Lag, f.locks+locks
+			if limit := broker.SharesOf(c.broker).Limit(p, id); limit != share.NoLimit {
+				f.limited[limit]++
+			}
 		}
 	}
 	slices.SortStableFunc(all, func(a, b *queueFigures) int { return cmp.Compare(b.lag, a.lag) })
 	return all
 }
 
+// fullPartitions counts by topic the partitions that are led here and take no further share group.
+func fullPartitions(partitions *partition.Manager) map[string]int {
+	full := map[string]int{}
+	for _, p := range partitions.Partitions() {
+		if p.Leading() == 0 {
+			continue
+		}
+		p.Shares().Read(func(st *share.State, _ uint64) {
+			if st.Full() {
+				full[p.Topic()]++
+			}
+		})
+	}
+	return full
+}
+
+// registerShareLimits registers the metric of the bounds that keep records from share groups.
+func registerShareLimits(c *Core, reg prometheus.Registerer, queues func() []*queueFigures) {
+	l := &labelled{collect: func(emit func([]string, ...float64)) {
+		series := map[[3]string]int{}
+		for _, f := range queues() {
+			group := f.group
+			if len(group) > maxLabel || !utf8.ValidString(group) || len(series) >= maxLags {
+				group = ""
+			}
+			for limit, n := range f.limited {
+				series[[3]string{group, f.topic, limit.String()}] += n
+			}
+		}
+		for topic, n := range fullPartitions(c.partitions) {
+			series[[3]string{"", topic, share.GroupLimit.String()}] = n
+		}
+		for labels, n := range series {
+			emit(labels[:], float64(n))
+		}
+	}}
+	l.add(prometheus.GaugeValue, "share_limited_partitions", "Partitions led here in which a limit keeps records from a share group: "+
+		"locks, retries, letters, memory, groups or sessions. There is a series only while that lasts. "+
+		"The group is empty for the limit groups, and beyond 1000 series.", "group", "topic", "limit")
+	reg.MustRegister(l)
+}
+
 // registerShares registers the metrics of share groups.
 func registerShares(c *Core, reg prometheus.Registerer) {
 	var last remembered[[]*queueFigures]
 	queues := func() []*queueFigures {
-		return last.get(c.env.Clock, healthAge, func() []*queueFigures { return findQueues(c.partitions) })
+		return last.get(c.env.Clock, healthAge, func() []*queueFigures { return findQueues(c) })
 	}
 	l := &labelled{collect: func(emit func([]string, ...float64)) {
 		all := queues()
@@ -60,6 +106,7 @@ func registerShares(c *Core, reg prometheus.Registerer) {
 		"Add up the nodes. At most 1000 pairs of a group and a topic have series, those with the most.", "group", "topic")
 	l.add(prometheus.GaugeValue, "share_locked_records", "Records that the members of a share group hold, in the partitions of a topic that are led here.", "group", "topic")
 	reg.MustRegister(l)
+	registerShareLimits(c, reg, queues)
 
 	m, shares, counts := metrics{reg: reg, subsystem: "share"}, broker.SharesOf(c.broker), c.partitions.ShareCounts()
 	of := func(f func() int64) func() float64 { return func() float64 { return float64(f()) } }

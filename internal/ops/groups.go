@@ -31,6 +31,12 @@ type Group struct {
 	Coordinator  int32  `json:"coordinator"`
 }
 
+// Reads reports whether the group's members read topics. Those of other classic groups, such as
+// Kafka Connect's workers, do not.
+func (g Group) Reads() bool {
+	return g.Type != ClassicGroup && g.Type != "" || g.ProtocolType == "consumer" || g.ProtocolType == ""
+}
+
 // Groups lists the groups in some states and of some types, or in all. The error names the brokers
 // whose groups are missing.
 func (s *Cluster) Groups(ctx context.Context, states, types []string) ([]Group, error) {
@@ -73,9 +79,9 @@ type GroupDetail struct {
 	TotalLag    int64          `json:"total_lag"` // see addLag
 	// Unknown counts the partitions whose lag is not known, and is not in TotalLag.
 	Unknown int `json:"unknown,omitempty"`
-	// Statuses say why the group does not work as usual. Only streams groups have Tasks.
+	// Statuses say why a share group or a streams group does not work as usual.
 	Statuses []string `json:"statuses,omitempty"`
-	Tasks    []Task   `json:"tasks,omitempty"`
+	Tasks    []Task   `json:"tasks,omitempty"` // of a streams group
 }
 
 type Member struct {
@@ -95,6 +101,8 @@ type PartitionLag struct {
 	Member    string `json:"member"`
 	Members   int    `json:"members,omitempty"` // how many members of a share group have it; Member is empty then
 	Error     string `json:"error,omitempty"`
+	// Limit names the bound that keeps the partition's records from a share group: see queueLimits.
+	Limit string `json:"limit,omitempty"`
 }
 
 // addLag adds a partition's lag to a sum, or counts it as unknown. The sum is that of the known

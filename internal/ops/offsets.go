@@ -6,9 +6,13 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/config"
 )
 
 type Seek struct {
@@ -32,19 +36,70 @@ func (s *Cluster) GroupOffsets(ctx context.Context, group string) (_ kadm.Offset
 	return all, false, err
 }
 
+// Seeker is a group whose offsets are about to be moved.
+type Seeker struct {
+	Group   string
+	Shared  bool                 // it is a share group, or becomes one
+	Offsets kadm.OffsetResponses // as GroupOffsets returns them
+}
+
+// Seeker looks up a group for a seek. A seek creates a group that does not exist, and workers can't
+// join a group of another type. So the new group is a share group if share is set, or if its name
+// has configs of share groups.
+func (s *Cluster) Seeker(ctx context.Context, group string, share bool) (g Seeker, err error) {
+	g.Group = group
+	if g.Offsets, g.Shared, err = s.GroupOffsets(ctx, group); err != nil {
+		return g, err
+	}
+	switch {
+	case g.Shared:
+		s.Note("a share group gets all records from its new offsets on, also those that it has finished")
+	case len(g.Offsets) == 0 && !s.mayExist(ctx, group):
+		if g.Shared = share; !share {
+			if g.Shared, err = s.hasShareConfigs(ctx, group); err != nil {
+				return g, err
+			}
+		}
+		if g.Shared {
+			s.Note(fmt.Sprintf("group %s is new, and becomes a share group", group))
+		} else {
+			s.Note(fmt.Sprintf("group %s is new, and becomes a consumer group: for the workers of a queue, add --share", group))
+		}
+	case share:
+		return g, fmt.Errorf("%s is a group of another type: choose another name, leave out --share, or remove it with chronik group delete", group)
+	}
+	return g, nil
+}
+
+// mayExist reports whether a group exists, or can't be described now.
+func (s *Cluster) mayExist(ctx context.Context, group string) bool {
+	found, err := s.DescribeGroups(ctx, []string{group})
+	if len(found) > 0 {
+		return found[0].State != "Dead" // Older brokers describe an unknown group so.
+	}
+	return !errors.Is(err, kerr.GroupIDNotFound)
+}
+
+// hasShareConfigs reports whether a config is set for a group that only share groups obey. It has
+// none if the cluster knows no configs of groups, or does not show them to this user.
+func (s *Cluster) hasShareConfigs(ctx context.Context, group string) (bool, error) {
+	set, err := s.Configs(ctx, Owner{kmsg.ConfigResourceTypeGroupConfig, group, config.Groups}, nil, false)
+	if refusal, ok := errors.AsType[*kerr.Error](err); ok && !refusal.Retriable {
+		return false, nil
+	}
+	return slices.ContainsFunc(set, func(c OwnedConfig) bool {
+		ofShares := strings.HasPrefix(c.Name, "share.") || strings.HasPrefix(c.Name, "errors.deadletterqueue.")
+		return ofShares && c.Source == kmsg.ConfigSourceGroupConfig.String()
+	}), err
+}
+
 // PlanSeek computes the offsets to commit.
-func (s *Cluster) PlanSeek(ctx context.Context, group string, topics []string, partitions []int32, to string, by int64) ([]Seek, error) {
+func (s *Cluster) PlanSeek(ctx context.Context, g Seeker, topics []string, partitions []int32, to string, by int64) ([]Seek, error) {
 	relative := to == ""
 	if relative && by == 0 {
 		return nil, errors.New("--by 0 moves nothing")
 	}
-	committed, shared, err := s.GroupOffsets(ctx, group)
-	if err != nil {
-		return nil, err
-	}
-	if shared {
-		s.Note("a share group gets all records from its new offsets on, also those that it has finished")
-	}
+	group, committed := g.Group, g.Offsets
 	if len(topics) == 0 {
 		for _, t := range committed.Sorted() {
 			if len(topics) == 0 || topics[len(topics)-1] != t.Topic {
@@ -89,22 +144,18 @@ func (s *Cluster) PlanSeek(ctx context.Context, group string, topics []string, p
 }
 
 // Seek commits the offsets of a plan for a group.
-func (s *Cluster) Seek(ctx context.Context, group string, rows []Seek) error {
+func (s *Cluster) Seek(ctx context.Context, g Seeker, rows []Seek) error {
 	offsets := kadm.Offsets{}
 	for _, r := range rows {
 		offsets.AddOffset(r.Topic, r.Partition, r.To, -1)
 	}
-	_, shared, err := s.GroupOffsets(ctx, group)
-	if err != nil {
-		return err
-	}
 	commit := s.Admin.CommitOffsets
-	if shared {
+	if g.Shared {
 		commit = func(ctx context.Context, group string, to kadm.Offsets) (kadm.OffsetResponses, error) {
 			return setStarts(ctx, s, group, to)
 		}
 	}
-	all, err := commit(ctx, group, offsets)
+	all, err := commit(ctx, g.Group, offsets)
 	if err != nil {
 		return err
 	}
@@ -114,7 +165,7 @@ func (s *Cluster) Seek(ctx context.Context, group string, rows []Seek) error {
 			errs = append(errs, fmt.Errorf("%s-%d: %w", r.Topic, r.Partition, r.Err))
 		}
 	}
-	if err = errors.Join(errs...); err != nil && !shared && !kerr.IsRetriable(err) {
+	if err = errors.Join(errs...); err != nil && !g.Shared && !kerr.IsRetriable(err) {
 		return fmt.Errorf("%w\n%s", err, stopMembers)
 	}
 	return err
@@ -122,7 +173,7 @@ func (s *Cluster) Seek(ctx context.Context, group string, rows []Seek) error {
 
 // PlanSeekTo is PlanSeek for given offsets, of which those of some topics and partitions count, or
 // all. An offset beyond the end of its log is an error.
-func PlanSeekTo(ctx context.Context, s *Cluster, group string, topics []string, partitions []int32, to kadm.Offsets) ([]Seek, error) {
+func PlanSeekTo(ctx context.Context, s *Cluster, g Seeker, topics []string, partitions []int32, to kadm.Offsets) ([]Seek, error) {
 	for _, topic := range topics {
 		if len(to[topic]) == 0 {
 			return nil, fmt.Errorf("there are no offsets of %s to take", topic)
@@ -136,7 +187,7 @@ func PlanSeekTo(ctx context.Context, s *Cluster, group string, topics []string, 
 		if len(wanted) == 0 || len(topics) > 0 && !slices.Contains(topics, t.Topic) {
 			continue
 		}
-		planned, err := s.PlanSeek(ctx, group, []string{t.Topic}, wanted, "start", 0)
+		planned, err := s.PlanSeek(ctx, g, []string{t.Topic}, wanted, "start", 0)
 		if err != nil {
 			return nil, err
 		}

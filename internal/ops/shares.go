@@ -44,11 +44,11 @@ func describeShares(ctx context.Context, s *Cluster, names []string) (out []Grou
 	if len(groups) == 0 {
 		return nil, names, nil
 	}
-	starts, unanswered := s.Admin.DescribeShareGroupOffsets(ctx, slices.Collect(maps.Keys(groups))...)
+	starts, unanswered := shareStarts(ctx, s, slices.Collect(maps.Keys(groups)))
 	topics := kadm.TopicsSet{}
 	for _, g := range starts {
-		for topic := range g.Offsets {
-			topics.Add(topic)
+		for _, t := range g.Topics {
+			topics.Add(t.Topic)
 		}
 	}
 	var ends kadm.ListedOffsets
@@ -59,20 +59,41 @@ func describeShares(ctx context.Context, s *Cluster, names []string) (out []Grou
 	for _, name := range names {
 		g, ok := groups[name]
 		at, answered := starts[name]
-		switch err := cmp.Or(Answer(g.ErrorCode, g.ErrorMessage), at.Err); {
+		switch err := cmp.Or(Answer(g.ErrorCode, g.ErrorMessage), Answer(at.ErrorCode, at.ErrorMessage)); {
 		case !ok:
 			others = append(others, name)
 		case err != nil || !answered:
 			errs = append(errs, fmt.Errorf("%s: %w", name, cmp.Or(err, unanswered)))
 		default:
-			out = append(out, g.detail(at.Offsets, ends))
+			out = append(out, g.detail(at.Topics, ends))
 		}
 	}
 	addLetterStatuses(ctx, s, out)
 	return out, others, errors.Join(errs...)
 }
 
-func (g shareGroup) detail(starts kadm.ShareOffsets, ends kadm.ListedOffsets) GroupDetail {
+// shareStarts asks how far share groups have come. It does without kadm, which drops tagged fields.
+// The error says why groups are missing.
+func shareStarts(ctx context.Context, s *Cluster, names []string) (map[string]kmsg.DescribeShareGroupOffsetsResponseGroup, error) {
+	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
+	for _, name := range names {
+		req.Groups = append(req.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: name})
+	}
+	found := map[string]kmsg.DescribeShareGroupOffsetsResponseGroup{}
+	var errs []error
+	for _, shard := range s.Client.RequestSharded(ctx, req) {
+		if shard.Err != nil {
+			errs = append(errs, shard.Err)
+			continue
+		}
+		for _, g := range shard.Resp.(*kmsg.DescribeShareGroupOffsetsResponse).Groups {
+			found[g.GroupID] = g
+		}
+	}
+	return found, errors.Join(errs...)
+}
+
+func (g shareGroup) detail(topics []kmsg.DescribeShareGroupOffsetsResponseGroupTopic, ends kadm.ListedOffsets) GroupDetail {
 	d := GroupDetail{Group: g.GroupID, Type: ShareGroup, State: g.GroupState, Protocol: g.Assignor, Coordinator: g.coordinator,
 		Members: []Member{}, Partitions: []PartitionLag{}}
 	sharers := map[record.TopicPartition]int{}
@@ -86,22 +107,28 @@ func (g shareGroup) detail(starts kadm.ShareOffsets, ends kadm.ListedOffsets) Gr
 		}
 		d.Members = append(d.Members, row)
 	}
-	for _, topic := range slices.Sorted(maps.Keys(starts)) {
-		for _, p := range slices.Sorted(maps.Keys(starts[topic])) {
-			o := starts[topic][p]
+	sortBy(topics, func(t kmsg.DescribeShareGroupOffsetsResponseGroupTopic) string { return t.Topic })
+	for _, t := range topics {
+		topic, starts := t.Topic, map[int32]kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{}
+		for _, o := range t.Partitions {
+			starts[o.Partition] = o
+		}
+		for _, p := range slices.Sorted(maps.Keys(starts)) {
+			o := starts[p]
 			row := PartitionLag{Topic: topic, Partition: p, Committed: o.StartOffset, End: offsetOf(ends.Lookup(topic, p)), Lag: o.Lag,
-				Members: sharers[record.TopicPartition{Topic: topic, Partition: p}]}
-			if o.Err != nil {
-				row.Committed, row.Lag, row.Error = -1, record.UnknownLag, o.Err.Error()
+				Members: sharers[record.TopicPartition{Topic: topic, Partition: p}], Limit: limitOf(&o.UnknownTags)}
+			if err := kerr.ErrorForCode(o.ErrorCode); err != nil {
+				row.Committed, row.Lag, row.Error = -1, record.UnknownLag, err.Error()
 			}
 			d.add(row)
 		}
 		for _, p := range slices.Sorted(maps.Keys(ends[topic])) {
-			if _, ok := starts[topic][p]; !ok && p >= 0 { // The topic has grown while the group had no member.
+			if _, ok := starts[p]; !ok && p >= 0 { // The topic has grown while the group had no member.
 				d.add(PartitionLag{Topic: topic, Partition: p, Committed: -1, End: offsetOf(ends.Lookup(topic, p)), Lag: record.UnknownLag})
 			}
 		}
 	}
+	d.Statuses = append(d.Statuses, limitStatuses(d.Partitions)...)
 	return d
 }
 

@@ -363,3 +363,14 @@ func (s *Shares) Progress(group string) (p share.Progress, locks int64, err erro
 	p, err = s.p.st.shares.Progress(group, s.p.st.start, s.p.st.end)
 	return p, locks, err
 }
+
+// Limit returns the bound that keeps records from a group's members on this leader, if any does.
+func (s *Shares) Limit(group string) share.Limit {
+	s.p.mu.Lock()
+	defer s.p.mu.Unlock()
+	if s.lead != nil && s.lead.queues[group] != nil {
+		q := s.lead.queues[group]
+		return q.Limit(s.p.Readable(q.Settings.Committed))
+	}
+	return s.p.st.shares.Limit(group)
+}

@@ -55,6 +55,9 @@ var faults = []fault{
 			return errors.Join(err, <-done, r.commit("orders"), r.startQueue(whole, r.admin.ListEndOffsets))
 		}, nil
 	}},
+	{name: "a worker holds all locks of a queue", fires: []string{"ChronikQueueAtLimit"}, make: func(ctx context.Context, r *run) (func() error, error) {
+		return r.hoard(ctx)
+	}},
 	{name: "a transaction is not ended", fires: []string{"ChronikTransactionHangs"}, make: func(ctx context.Context, r *run) (func() error, error) {
 		c, err := kgo.NewClient(kgo.SeedBrokers(r.Brokers()...), kgo.TransactionalID("hangs"))
 		if err != nil {
@@ -159,6 +162,39 @@ func (r *run) reject(ctx context.Context) error {
 	err = c.PollFetches(ctx).Err()
 	c.MarkAcks(kgo.AckReject)
 	return errors.Join(err, c.FlushAcks(ctx))
+}
+
+// hoard lets a worker lock all records that its group may hold, and never answer. The topic has
+// more, but too few for ChronikQueueGrows.
+func (r *run) hoard(ctx context.Context) (end func() error, err error) {
+	const name = "hoarded"
+	if _, err := r.admin.CreateTopic(ctx, 1, 3, nil, name); err != nil {
+		return nil, err
+	}
+	set := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: name,
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+			{Name: "share.auto.offset.reset", Value: new("earliest")},
+			{Name: "share.partition.max.record.locks", Value: new("100")},
+			{Name: "share.record.lock.duration.ms", Value: new("60000")},
+		},
+	}}}
+	if _, err := set.RequestWith(ctx, r.client); err != nil {
+		return nil, err
+	}
+	if err := r.produce(ctx, r.client, name, 200); err != nil {
+		return nil, err
+	}
+	c, err := kgo.NewClient(kgo.SeedBrokers(r.Brokers()...), kgo.ShareGroup(name), kgo.ConsumeTopics(name),
+		kgo.ShareMaxRecords(100), kgo.ShareMaxRecordsStrict())
+	if err != nil {
+		return nil, err
+	}
+	return func() error {
+		c.Close()
+		_, err := r.admin.DeleteTopic(ctx, name)
+		return err
+	}, c.PollFetches(ctx).Err()
 }
 
 // kill ends nodes with SIGKILL. They are started again at the end of the fault.

@@ -30,6 +30,13 @@ type ShareItem struct {
 
 // ShareResult is the answer for an item. Start and Lag are -1 if the group has no state there.
 type ShareResult struct {
+	ShareProgress
+	Limit share.Limit
+}
+
+// ShareProgress is the part of a ShareResult that all releases send. An answer has it for each
+// item, and then a byte for each Limit. Release 0.4.0 neither sends nor reads those bytes.
+type ShareProgress struct {
 	Code       int16 // Kafka's
 	Epoch      int32 // the leader's
 	Start, Lag int64
@@ -53,9 +60,32 @@ func AskShares(ctx context.Context, to Forwarder, node int32, c *ShareCall) ([]S
 	if err != nil {
 		return nil, err
 	}
-	results := make([]ShareResult, len(c.Items))
-	_, err = binary.Decode(answer, binary.BigEndian, results)
-	return results, err
+	return decodeShareResults(answer, len(c.Items))
+}
+
+func encodeShareResults(results []ShareResult) ([]byte, error) {
+	progress, limits := make([]ShareProgress, len(results)), make([]byte, len(results))
+	for i, r := range results {
+		progress[i], limits[i] = r.ShareProgress, byte(r.Limit)
+	}
+	b, err := binary.Append(nil, binary.BigEndian, progress)
+	return append(b, limits...), err
+}
+
+func decodeShareResults(b []byte, items int) ([]ShareResult, error) {
+	progress := make([]ShareProgress, items)
+	n, err := binary.Decode(b, binary.BigEndian, progress)
+	if err != nil {
+		return nil, err
+	}
+	results, limits := make([]ShareResult, items), b[n:]
+	for i := range results {
+		results[i].ShareProgress = progress[i]
+		if i < len(limits) {
+			results[i].Limit = share.Limit(limits[i])
+		}
+	}
+	return results, nil
 }
 
 // AnswerShares answers a call of AskShares with the results of f.
@@ -70,5 +100,5 @@ func AnswerShares(body []byte, f func(*ShareCall) []ShareResult) ([]byte, error)
 	if err != nil || slices.ContainsFunc(items, func(it ShareItem) bool { return it.Kind > share.Delete }) {
 		return nil, errMalformed
 	}
-	return binary.Append(nil, binary.BigEndian, f(&ShareCall{string(body[n+m:]), h.Stamp, h.Timestamp, h.Committed, items}))
+	return encodeShareResults(f(&ShareCall{string(body[n+m:]), h.Stamp, h.Timestamp, h.Committed, items}))
 }
