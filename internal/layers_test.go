@@ -86,7 +86,7 @@ var layers = rules{
 		"cli":     {"node", "ctl", "console"},
 	},
 	inside: map[string][]string{
-		"partition": {"share", "store", "catchup", "integrity"},
+		"partition": {"producers", "share", "store", "catchup", "integrity"},
 		"multiraft": {"leadership"},
 		"segment":   {"compact", "files", "seal", "manifest", "upgrade", "salvage"},
 		"broker":    {"wire", "capacity", "proxy"},

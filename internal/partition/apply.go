@@ -201,10 +201,10 @@ func (p *Partition) commitState(e *raftpb.Entry, batches []record.Header, c *com
 		h := &batches[i]
 		switch {
 		case h.IsControl():
-			st.producers.end(&markers[0], h, e.Index)
+			st.producers.ObserveMarker(&markers[0], h, e.Index)
 			markers = markers[1:]
 		case h.ProducerID >= 0:
-			st.producers.observe(h, e.Index)
+			st.producers.Observe(h, e.Index)
 		}
 		st.mirror.observe(h, st.producers)
 		st.end = h.LastOffset() + 1
@@ -220,7 +220,7 @@ func (p *Partition) commitState(e *raftpb.Entry, batches []record.Header, c *com
 		case commandShare:
 			p.shares.apply()
 		case commandExpireProducers:
-			st.producers.expire(uint64(c.arg))
+			st.producers.Expire(uint64(c.arg))
 			p.m.enqueue(p, taskSweep)
 		}
 		if c.change != nil {
@@ -238,10 +238,10 @@ func (p *Partition) commitState(e *raftpb.Entry, batches []record.Header, c *com
 // publish tells readers where the applied state ends. mu is held.
 func (p *Partition) publish() {
 	t := p.st.producers
-	p.lastAbort.Store(t.lastAbort)
+	p.lastAbort.Store(t.LastAbort())
 	p.mirror.filled.Store(p.st.mirror.Filled)
 	p.hw.Store(p.st.end)
-	p.stable.Store(max(t.stable(p.st.end, -1), min(p.st.start, p.st.end)))
+	p.stable.Store(max(t.LastStable(p.st.end, -1), min(p.st.start, p.st.end)))
 }
 
 // moveLogStart lets the segments follow the applied log start. The files are removed later

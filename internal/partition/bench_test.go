@@ -91,10 +91,10 @@ func BenchmarkProducers(b *testing.B) {
 			index++
 			// Ids come from blocks of 1,000 that three nodes have taken; a batch comes every 6 ms.
 			h := record.Header{ProducerID: id/3%1000 + 1000*(id%3) + id/3000*3000, BaseOffset: int64(index) * 2, LastOffsetDelta: 1, MaxTimestamp: 1_700_000_000_000 + int64(index)*6}
-			if q := st.producers.get(h.ProducerID); q != nil {
-				h.BaseSequence = sequenceAfter(q.batches[q.n-1].last, 1)
+			if q := st.producers.Get(h.ProducerID); q != nil {
+				h.BaseSequence = q.LastSequence() + 1
 			}
-			st.producers.observe(&h, index)
+			st.producers.Observe(&h, index)
 		}
 		for range n {
 			observe(id)
@@ -107,7 +107,7 @@ func BenchmarkProducers(b *testing.B) {
 				id++
 			}
 			b.ReportMetric(per, "heap-B/producer")
-			b.ReportMetric(float64(st.producers.bytes())/float64(st.producers.len()), "counted-B/producer")
+			b.ReportMetric(float64(st.producers.Bytes())/float64(st.producers.Len()), "counted-B/producer")
 		})
 		b.Run(fmt.Sprintf("checkpoint/%d", n), func(b *testing.B) {
 			size := 0

@@ -20,9 +20,10 @@ func asVersion(s *state, version byte) []byte {
 		old = append(old[:56:56], now[72:stateHeader]...)
 	}
 	rest := now[stateHeader:]
-	for n := s.producers.root.next; n != &s.producers.root; n = n.next {
-		size := stateProducerSize + int(n.n)*stateBatchSize
-		old = append(append(old, rest[:stateProducerSizeV2]...), rest[stateProducerSize:size]...)
+	const producerSizeV2, producerSize, batchSize = 19, 27, 24
+	for range be.Uint32(now[72:]) {
+		size := producerSize + int(rest[10])*batchSize
+		old = append(append(old, rest[:producerSizeV2]...), rest[producerSize:size]...)
 		rest = rest[size:]
 	}
 	if version >= 3 {
@@ -38,7 +39,7 @@ func TestStatesOfEarlierVersionsLoad(t *testing.T) {
 	st.replica, st.index, st.term, st.end, st.origin, st.sum = 3, 500, 6, 900, 20, 77
 	for i := range int64(12) {
 		h := record.Header{BaseOffset: i * 5, LastOffsetDelta: 4, ProducerID: i % 3, BaseSequence: int32(i/3) * 5, MaxTimestamp: 1000 + i}
-		st.producers.observe(&h, uint64(100+i))
+		st.producers.Observe(&h, uint64(100+i))
 	}
 	for version := byte(1); version < stateVersionArchive; version++ {
 		got, err := decodeState(asVersion(&st, version))
@@ -52,13 +53,17 @@ func TestStatesOfEarlierVersionsLoad(t *testing.T) {
 		if got.replica != want.replica || got.index != want.index || got.term != want.term || got.end != want.end || got.origin != want.origin || got.sum != want.sum {
 			t.Errorf("version %d: %+v, want %+v", version, got, want)
 		}
-		if got.producers.len() != 3 {
-			t.Fatalf("version %d: %d producers", version, got.producers.len())
+		if got.producers.Len() != 3 {
+			t.Fatalf("version %d: %d producers", version, got.producers.Len())
+		}
+		// Version 2 holds all of a producer but its last timestamp.
+		if is, was := asVersion(&got, 2)[stateHeader:], asVersion(&st, 2)[stateHeader:]; !bytes.Equal(is, was) {
+			t.Errorf("version %d: the producers are %x, want %x", version, is, was)
 		}
 		for id := range int64(3) {
-			was, is := *st.producers.get(id), *got.producers.get(id)
+			was, is := st.producers.Get(id).Summary(), got.producers.Get(id).Summary()
 			if version < 3 {
-				was.lastTime = -1
+				was.LastTime = -1
 			}
 			if was != is {
 				t.Errorf("version %d, producer %d: %+v, want %+v", version, id, is, was)
@@ -103,7 +108,7 @@ func TestProducersLastTimeIsOnEveryReplica(t *testing.T) {
 	c.flow()
 	c.advance(time.Minute) // flushed
 	for _, nd := range c.nodes {
-		if st, err := decodeState(nd.cp.State); err != nil || st.producers.get(7) == nil {
+		if st, err := decodeState(nd.cp.State); err != nil || st.producers.Get(7) == nil {
 			t.Fatalf("node %d: no checkpoint: %v", nd.id, err)
 		}
 		nd.stop()
@@ -111,4 +116,33 @@ func TestProducersLastTimeIsOnEveryReplica(t *testing.T) {
 		nd.apply()
 	}
 	check("from a checkpoint")
+}
+
+// A state for a node of the first release lacks what that release does not know, and is otherwise
+// unchanged.
+func TestStatesForNodesOfTheFirstRelease(t *testing.T) {
+	st := newState()
+	st.replica, st.generation, st.index, st.term, st.start, st.end, st.origin, st.sum = 3, 4, 50_000, 6, 10, 100_000, 20, 77
+	for i := range int64(9000) {
+		st.producers.Observe(&record.Header{BaseOffset: i, ProducerID: i % 8000, BaseSequence: int32(i / 8000)}, uint64(i+1))
+	}
+	plain := st.encode()
+	if same, err := forFirstRelease(plain); err != nil || plain[2] != stateVersionPlain || &same[0] != &plain[0] {
+		t.Fatalf("version %d, %v", plain[2], err)
+	}
+	for i := range int64(6000) {
+		st.producers.Observe(&record.Header{BaseOffset: 9000 + i, ProducerID: 20_000 + i}, uint64(9001+i))
+	}
+	data := st.encode()
+	told, err := forFirstRelease(data)
+	if err != nil || data[2] != stateVersionArchive || told[2] != stateVersionPlain || !bytes.Equal(told[8:72], data[8:72]) {
+		t.Fatalf("versions %d and %d, %v", data[2], told[2], err)
+	}
+	got, err := decodeState(told)
+	if err != nil || got.producers.Len() != maxEncodedProducers || got.producers.ArchiveBytes() != 0 {
+		t.Fatalf("%d producers, %v", got.producers.Len(), err)
+	}
+	if want := st.producers.AppendNewest(nil, maxEncodedProducers); !bytes.Equal(got.producers.AppendActive(nil), want) {
+		t.Fatal("not the newest producers")
+	}
 }

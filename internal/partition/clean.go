@@ -114,8 +114,8 @@ func (u *upkeep) lastOfProducer(h record.Header) bool {
 	p := u.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	q := p.st.producers.get(h.ProducerID)
-	return q != nil && q.n > 0 && q.lastBase() == h.BaseOffset
+	q := p.st.producers.Get(h.ProducerID)
+	return q != nil && q.IsLastBatch(h.BaseOffset)
 }
 
 // Step reads about max bytes and writes at most as many, or puts one file in its place. It must not

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/defaults"
+	"github.com/chronik-go/chronik/internal/partition/producers"
 	"github.com/chronik-go/chronik/internal/segment/seal"
 	"github.com/chronik-go/chronik/internal/transport"
 )
@@ -67,7 +68,7 @@ func (l *Limits) setDefaults() {
 	defaults.Set(&l.PartitionBytes, 128<<20)
 	defaults.Set(&l.NodeBytes, 512<<20)
 	defaults.Set(&l.ProducerBytes, 128<<20)
-	defaults.Set(&l.ActiveProducers, activeProducers)
+	defaults.Set(&l.ActiveProducers, producers.DefaultMaxActive)
 	l.ActiveProducers = min(l.ActiveProducers, maxEncodedProducers)
 	defaults.Set(&l.QuietProducers, 512)
 	defaults.Set(&l.FlushInterval, 5*time.Second)

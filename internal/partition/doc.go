@@ -32,12 +32,13 @@
 //
 // # Packages below this one
 //
+//   - producers: the sequences and transactions of idempotent producers
 //   - store: the partition's files, and which generation of them is in use
 //   - catchup: sends records to replicas that lack them, and fetches them
 //   - integrity: finds damaged records, repairs them, and compares replicas
 //
-// They do not import this package. Each declares an interface with the methods that it needs of a
-// partition (parts.go).
+// They do not import this package. Those that need a partition declare an interface with the
+// methods that they use (parts.go).
 //
 // # Files
 //

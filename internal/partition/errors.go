@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/chronik-go/chronik/internal/partition/producers"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/record"
 )
@@ -24,16 +25,16 @@ var (
 	ErrInvalidTimestamp = errors.New("invalid timestamp")
 	// ErrOutOfOrderSequence: the sequence leaves a gap, or is older than the last five batches
 	// (OUT_OF_ORDER_SEQUENCE_NUMBER).
-	ErrOutOfOrderSequence = errors.New("out of order sequence number")
+	ErrOutOfOrderSequence = producers.ErrOutOfOrderSequence
 	// ErrEarlyBatch: the producer is unknown here, and an earlier batch from it may still be
 	// missing. This batch is not in the log (NOT_ENOUGH_REPLICAS; the client tries again).
 	ErrEarlyBatch = errors.New("an earlier batch may be missing")
 	// ErrInvalidProducerEpoch: a newer instance of the producer has written
 	// (INVALID_PRODUCER_EPOCH).
-	ErrInvalidProducerEpoch = errors.New("producer epoch is fenced")
+	ErrInvalidProducerEpoch = producers.ErrFencedEpoch
 	// ErrTransaction: the batch or marker does not fit the producer's transactions
 	// (INVALID_TXN_STATE).
-	ErrTransaction = errors.New("invalid transaction state")
+	ErrTransaction = producers.ErrTransaction
 	// ErrTooManyProducers: the state of other idempotent producers takes all the memory that the
 	// node allows for it. The batch is not in the log (NOT_ENOUGH_REPLICAS; the client tries
 	// again).
@@ -66,7 +67,7 @@ var (
 var (
 	errProposal = errors.New("partition: proposal of an unknown type")
 	errCommand  = errors.New("partition: malformed command")
-	errState    = errors.New("partition: malformed state")
+	errState    = producers.ErrMalformed
 )
 
 // OffsetOutOfRangeError names the offsets that exist: [Start, End). A fetch at End is allowed, and

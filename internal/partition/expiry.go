@@ -63,7 +63,7 @@ func (a *aging) expire() {
 	p.mu.Lock()
 	index := a.sample(now, expiry)
 	n := len(a.samples)
-	save := n > 0 && a.samples[n-1].at.Equal(now) && p.st.producers.quiet.n > 0
+	save := n > 0 && a.samples[n-1].at.Equal(now) && p.st.producers.ArchiveBytes() > 0
 	p.mu.Unlock()
 	if (index != 0 || save) && p.leading.Load() != 0 {
 		p.submit(&commandProposal{p: p, kind: commandExpireProducers, arg: int64(index), always: save})
@@ -74,7 +74,7 @@ func (a *aging) expire() {
 // everything is older than expiry, 0 if nothing is known to be. mu is held.
 func (a *aging) sample(now time.Time, expiry time.Duration) (expired uint64) {
 	p := a.p
-	if p.st.producers.len() == 0 || expiry <= 0 {
+	if p.st.producers.Len() == 0 || expiry <= 0 {
 		a.samples = nil
 		return 0
 	}
@@ -123,9 +123,9 @@ func (a *aging) sweep() (again task) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	t := p.st.producers
-	done := t.sweep(sweptAtOnce)
-	if done && len(t.byID) > p.m.quietProducers() && t.root.next.lastIndex <= a.quietSince {
-		done = t.archive(a.quietSince) == 0
+	done := t.Sweep(sweptAtOnce)
+	if done && t.ShouldArchive(a.quietSince, p.m.quietProducers()) {
+		done = t.Archive(a.quietSince) == 0
 	}
 	a.count()
 	if !done {
@@ -162,7 +162,7 @@ func (a *aging) noteQuiet() {
 	p.mu.Lock()
 	t := p.st.producers
 	a.quietSince, a.quietNext = a.quietNext, p.st.index
-	due := len(t.byID) > p.m.quietProducers() && t.root.next.lastIndex <= a.quietSince
+	due := t.ShouldArchive(a.quietSince, p.m.quietProducers())
 	p.mu.Unlock()
 	if due {
 		p.m.enqueue(p, taskSweep)
@@ -173,13 +173,12 @@ func (a *aging) noteQuiet() {
 func (a *aging) count() {
 	p := a.p
 	t := p.st.producers
-	if t.forgotten > 0 {
-		p.m.stats.forgotten.Add(t.forgotten)
-		t.forgotten = 0
+	if forgotten := t.TakeForgotten(); forgotten > 0 {
+		p.m.stats.forgotten.Add(forgotten)
 	}
 	now := producerCount{}
 	if !p.closed.Load() {
-		now = producerCount{int64(t.len()), t.bytes()}
+		now = producerCount{int64(t.Len()), t.Bytes()}
 	}
 	if was := a.counted; now != was {
 		a.counted = now

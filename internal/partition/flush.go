@@ -123,7 +123,7 @@ func (u *upkeep) saveDue(now time.Time) bool {
 	if !u.saveWanted.Load() && !p.m.ending.Load() && now.Sub(u.savedAt) < time.Duration(u.manifestBytes/manifestPerSecond)*time.Second {
 		return false
 	}
-	if p.st.producers.quiet.size+p.st.shares.Bytes() <= smallArchive || u.saveWanted.Load() || p.m.ending.Load() {
+	if p.st.producers.ArchiveBytes()+p.st.shares.Bytes() <= smallArchive || u.saveWanted.Load() || p.m.ending.Load() {
 		return true
 	}
 	pause := time.Duration((p.m.stats.producerBytes.Load()+int64(p.st.shares.Bytes()))/(savedPerSecond/1000)) * time.Millisecond

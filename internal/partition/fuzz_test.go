@@ -47,12 +47,12 @@ func FuzzState(f *testing.F) {
 	st.replica, st.generation, st.index, st.term, st.start, st.end = 3, 4, 500, 6, 10, 900
 	for i := range int64(12) {
 		h := record.Header{BaseOffset: 10 + i*5, LastOffsetDelta: 4, ProducerID: i % 3, BaseSequence: int32(i/3) * 5, MaxTimestamp: i}
-		st.producers.observe(&h, uint64(100+i))
+		st.producers.Observe(&h, uint64(100+i))
 	}
 	for v := byte(1); v <= stateVersion; v++ {
 		f.Add(asVersion(&st, v))
 	}
-	st.producers.archive(110)
+	st.producers.Archive(110)
 	f.Add(st.encode())
 	empty := newState()
 	f.Add(empty.encode())
@@ -70,13 +70,6 @@ func FuzzState(f *testing.F) {
 			// What an older format said is said in today's, and read back as the same.
 			if st2, err := decodeState(again); err != nil || !bytes.Equal(st2.encode(), again) {
 				t.Fatalf("%x\nencodes to\n%x, which comes back otherwise, %v", b, again, err)
-			}
-			n := 0
-			for q := st.producers.root.next; q != &st.producers.root; q = q.next {
-				n++
-			}
-			if n != len(st.producers.byID) {
-				t.Fatalf("%d producers in order, %d by id", n, len(st.producers.byID))
 			}
 			if told, err := forFirstRelease(b); err != nil || told[2] > stateVersionPlain {
 				t.Fatalf("%x\nis %x for the first release, %v", b, told, err)

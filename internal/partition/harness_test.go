@@ -572,12 +572,7 @@ func (nd *node) from(off int64) []byte {
 func (nd *node) encoded() []byte {
 	st := nd.p.st
 	st.replica, st.generation = 0, 0
-	newest := st.producers.newest(st.producers.len())
-	all := make([]*producer, len(newest))
-	for i := range newest {
-		all[i] = &newest[i]
-	}
-	return sealed(st.appendHeader(stateVersionPlain, all))
+	return sealed(st.producers.AppendNewest(st.header(stateVersionPlain), st.producers.Len()))
 }
 
 func (c *cluster) agree() {

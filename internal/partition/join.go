@@ -147,5 +147,5 @@ func (p *Partition) transactionOf(h *record.Header) (open bool, ended int64) {
 	if q == nil {
 		return false, 0
 	}
-	return q.txn.open && q.epoch == h.ProducerEpoch, q.txn.ended
+	return q.InTransaction() && q.Epoch() == h.ProducerEpoch, q.LastEnded()
 }

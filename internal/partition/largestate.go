@@ -51,9 +51,7 @@ func decodeLargeState(b []byte) (t catchup.Target, ok bool) {
 
 // most returns an upper bound for the size of the encoded state, in bytes.
 func (s *state) most() int {
-	t := s.producers
-	return stateHeader + len(t.byID)*(stateProducerSize+keptBatches*stateBatchSize+transactionSize) +
-		t.quiet.size + 4*len(t.quiet.pages) + 16*maxSamples + 64 + s.shares.Bytes() + len(s.tier.list.Append(nil))
+	return stateHeader + s.producers.MaxEncodedSize() + 16*maxSamples + 64 + s.shares.Bytes() + len(s.tier.list.Append(nil))
 }
 
 // Snapshot implements multiraft.StateMachine.

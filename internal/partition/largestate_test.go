@@ -149,8 +149,8 @@ func TestALargeStateIsNotSentToOlderNodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s, err := decodeState(first); err != nil || s.producers.len() != largeProducers {
-		t.Errorf("the first release gets %d producers, %v", s.producers.len(), err)
+	if s, err := decodeState(first); err != nil || s.producers.Len() != largeProducers {
+		t.Errorf("the first release gets %d producers, %v", s.producers.Len(), err)
 	}
 }
 

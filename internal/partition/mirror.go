@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/partition/producers"
 	"github.com/chronik-go/chronik/internal/record"
 )
 
@@ -100,9 +101,7 @@ func (m *Mirror) Position() Position {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	at := Position{MirrorState: p.st.mirror.MirrorState, Term: p.leading.Load(), Start: p.st.start, End: p.st.end}
-	for _, x := range p.st.producers.open {
-		at.Open = append(at.Open, p.st.producers.get(x.producer).describe())
-	}
+	at.Open = p.st.producers.OpenTransactions()
 	return at
 }
 
@@ -201,14 +200,14 @@ func (m *Mirror) apply(e *raftpb.Entry) error {
 	m.p.commitState(e, nil, &command{change: func(st *state) {
 		st.mirror.MirrorState, m.p.ov.mirrorChanges = c.State, false
 		if c.Forget {
-			st.forgetProducers()
+			st.producers = st.producers.Cleared()
 		}
 	}})
 	return nil
 }
 
 // observe notes a batch that the producers have noted.
-func (s *mirrorState) observe(h *record.Header, producers *producerTable) {
+func (s *mirrorState) observe(h *record.Header, table *producers.Table) {
 	if h.IsFiller() {
 		s.Filled = h.LastOffset() + 1
 	}
@@ -216,9 +215,7 @@ func (s *mirrorState) observe(h *record.Header, producers *producerTable) {
 		return
 	}
 	// A mirror checks no sequences, and can't refuse producers for lack of memory.
-	if n := producers.byID[h.ProducerID]; n != nil && !n.txn.open {
-		producers.drop(n)
-	}
+	table.DropUnlessInTransaction(h.ProducerID)
 }
 
 // fetch is Partition.fetch without fillers, on which some clients stall. If only fillers are left,

@@ -215,7 +215,7 @@ func (c *commandProposal) decide(p *Partition) (command, error) {
 			return command{}, multiraft.ErrNotLeader
 		}
 	case commandExpireProducers:
-		if oldest := p.st.producers.oldest(); !c.always && (oldest == 0 || oldest > uint64(arg)) {
+		if oldest := p.st.producers.OldestIndex(); !c.always && (oldest == 0 || oldest > uint64(arg)) {
 			return command{}, nil
 		}
 	}

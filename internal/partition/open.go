@@ -132,14 +132,14 @@ func (p *Partition) adopt(g *store.Generation, st state) {
 
 // setState replaces the applied state by one that was decoded. mu is held.
 func (p *Partition) setState(st state) {
-	st.producers.quiet.own()
-	st.producers.most = p.m.cfg.Limits.ActiveProducers
+	st.producers.Detach()
+	st.producers.MaxActive = p.m.cfg.Limits.ActiveProducers
 	p.st = st
 	p.publish()
 	p.tier.publish()
 	p.aging.restore(st.ages, p.m.cfg.Clock.Now())
 	p.aging.count()
-	if st.producers.expired > 0 {
+	if st.producers.ExpiredIndex() > 0 {
 		p.m.enqueue(p, taskSweep) // the state may have been encoded before all expired producers were removed
 	}
 }

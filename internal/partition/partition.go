@@ -13,6 +13,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/extent"
 	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/partition/producers"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
@@ -158,51 +159,32 @@ func (p *Partition) LogStart() int64 { return p.logStart.Load() }
 func (p *Partition) LastSequence(producer int64) (epoch int16, sequence int32, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	q := p.st.producers.get(producer)
-	if q == nil || q.n == 0 {
+	q := p.st.producers.Get(producer)
+	if q == nil || q.LastSequence() < 0 {
 		return 0, 0, false
 	}
-	return q.epoch, q.batches[q.n-1].last, true
+	return q.Epoch(), q.LastSequence(), true
 }
 
 // ProducerState is a partition's state of an idempotent producer.
-type ProducerState struct {
-	ID           int64
-	Epoch        int16
-	LastSequence int32 // of the last batch applied; -1 if none
-	LastTime     int64 // the largest timestamp in that batch, in ms; -1 if it is not known
-
-	CoordinatorEpoch int32 // of the last transaction marker, -1 if there is none
-	TransactionStart int64 // offset of the open transaction's first record, -1 if none is open
-}
+type ProducerState = producers.Summary
 
 // ProducerCount returns how many idempotent producers the partition knows. Some of them may have
 // expired a short time ago.
 func (p *Partition) ProducerCount() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.st.producers.len()
+	return p.st.producers.Len()
 }
 
 // Producers lists the idempotent producers known, by ascending id.
 func (p *Partition) Producers() []ProducerState {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	all := make([]ProducerState, 0, p.st.producers.len())
-	p.st.producers.all(func(q *producer) { all = append(all, q.describe()) })
+	all := make([]ProducerState, 0, p.st.producers.Len())
+	p.st.producers.Each(func(q *producers.Producer) { all = append(all, q.Summary()) })
 	slices.SortFunc(all, func(a, b ProducerState) int { return cmp.Compare(a.ID, b.ID) })
 	return all
-}
-
-func (p *producer) describe() ProducerState {
-	s := ProducerState{
-		ID: p.id, Epoch: p.epoch, LastSequence: -1, LastTime: p.lastTime,
-		CoordinatorEpoch: p.txn.lastCoordinator(), TransactionStart: p.txn.start(),
-	}
-	if p.n > 0 {
-		s.LastSequence = p.batches[p.n-1].last
-	}
-	return s
 }
 
 // EndOffset returns the offset that the next record would get if this replica leads, else the high

@@ -128,11 +128,11 @@ func TestSequenceRules(t *testing.T) {
 			step(batchSpec{producer: 1, epoch: 2, seq: 0}, 15, nil)
 			step(batchSpec{producer: 1, epoch: 1, seq: 55}, 0, ErrInvalidProducerEpoch)
 			wraps := c.leader.p.pending(2, 0, 15, &preparedEntry{}) // its last batch ended just below the largest sequence
-			wraps.add(0, seqBatch{first: 0, last: math.MaxInt32 - 2, base: -1}, 0)
+			wraps.Write(&record.Header{BaseOffset: -1, LastOffsetDelta: math.MaxInt32 - 2})
 			step(batchSpec{producer: 2, seq: math.MaxInt32 - 1, records: 4}, 16, nil) // max-1, max, 0, 1
 			step(batchSpec{producer: 2, seq: 2}, 20, nil)
 			step(batchSpec{producer: 2, seq: math.MaxInt32 - 1, records: 4}, 16, nil)
-			c.leader.p.pending(3, 0, 20, &preparedEntry{}).add(0, seqBatch{last: math.MaxInt32, base: -1}, 0)
+			c.leader.p.pending(3, 0, 20, &preparedEntry{}).Write(&record.Header{BaseOffset: -1, LastOffsetDelta: math.MaxInt32})
 			step(batchSpec{producer: 3, seq: 0}, 21, nil) // between two batches
 		})
 	}
@@ -322,7 +322,7 @@ func TestLogAppendTimeIsTheLeadersClockAtProposal(t *testing.T) {
 		t.Fatalf("append time %d, want %d", r.res.AppendTime, now)
 	}
 	h, err := record.Validate(c.nodes[1].contents())
-	if err != nil || h.MaxTimestamp != now || !isAppendTime(&h) {
+	if err != nil || h.MaxTimestamp != now || h.TimestampType() != record.LogAppendTime {
 		t.Fatalf("stored %+v, %v", h, err)
 	}
 	c.advance(3e9)

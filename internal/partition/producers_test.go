@@ -1,14 +1,13 @@
 package partition
 
 import (
-	"runtime"
 	"testing"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/partition/producers"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -202,7 +201,7 @@ func TestNobodyIsForgottenForATimeThatNoNodeHasSeen(t *testing.T) {
 func TestNewProducersAreRefusedRatherThanOthersForgotten(t *testing.T) {
 	c := newCluster(t, 2, func(c *cluster) {
 		c.cfg.ProducerExpiry, c.cfg.ProducerCheck = time.Hour, time.Minute
-		c.limits.ProducerBytes = 100 * activeBytes
+		c.limits.ProducerBytes = 100 * producers.ActiveBytes
 	})
 	c.elect(0, false)
 	for i := range 100 {
@@ -263,7 +262,7 @@ func TestExpiredProducersLeaveTheMemoryAfterARestart(t *testing.T) {
 	c.elect(0, false)
 	c.produceFromMany(100)
 	nd := c.nodes[0]
-	for nd.p.st.producers.expired == 0 {
+	for nd.p.st.producers.ExpiredIndex() == 0 {
 		c.advance(time.Minute)
 		c.propose(false)
 		c.commit()
@@ -279,31 +278,6 @@ func TestExpiredProducersLeaveTheMemoryAfterARestart(t *testing.T) {
 	if n := nd.p.ProducerCount(); n != 0 {
 		t.Errorf("%d expired producers are still there", n)
 	}
-}
-
-// Partitions that once had many producers take no more memory than others.
-func TestExpiredProducersGiveTheirMemoryBack(t *testing.T) {
-	long.OneThread(t)
-	heap := func() int64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&m)
-		return int64(m.HeapAlloc)
-	}
-	before, all := heap(), make([]*producerTable, 10)
-	for i := range all {
-		all[i] = newProducerTable()
-		for id := range int64(3 * activeProducers) {
-			all[i].observe(&record.Header{ProducerID: id, BaseOffset: id}, uint64(id+1))
-		}
-		all[i].expire(3 * activeProducers)
-		for !all[i].sweep(sweptAtOnce) {
-		}
-	}
-	if left := (heap() - before) / int64(len(all)); left > 100<<10 {
-		t.Errorf("%d bytes are left of the producers of each partition", left)
-	}
-	runtime.KeepAlive(all)
 }
 
 // The producers of a partition without writes expire although its nodes start more often than

@@ -84,7 +84,7 @@ func (t *Tier) applyImport(e *raftpb.Entry) (int, error) {
 			return
 		}
 		// A producer that still runs has gone on since, so its old sequence must not count.
-		st.forgetProducers()
+		st.producers = st.producers.Cleared()
 		st.start, st.tier.imported = min(step.Start, st.end), true
 		groups.Cut(st.end)
 		st.shares = groups

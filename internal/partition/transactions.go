@@ -2,9 +2,9 @@ package partition
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/partition/producers"
 	"github.com/chronik-go/chronik/internal/record"
 )
 
@@ -27,115 +27,8 @@ import (
 // oldest open transaction, or the high watermark if none is open. It follows from the applied state
 // alone, and so never goes back.
 
-// transactions is a partition's state of the transactions of one producer.
-type transactions struct {
-	open        bool
-	first       int64 // offset of the open one's first record
-	ended       int64 // number of the last one that ended here, 0 if there is none
-	endedAt     int64 // offset of its marker
-	coordinator int32 // term of the coordinator that ended it
-}
-
-func (x *transactions) begin(first int64) { x.open, x.first = true, first }
-
-// start returns the offset at which the open transaction begins, -1 if none is open.
-func (x *transactions) start() int64 {
-	if !x.open {
-		return -1
-	}
-	return x.first
-}
-
-// lastCoordinator returns the term of the coordinator of the last marker, -1 if there is none.
-func (x *transactions) lastCoordinator() int32 {
-	if x.endedAt == 0 && x.ended == 0 {
-		return -1
-	}
-	return x.coordinator
-}
-
-// known reports whether the producer has written in a transaction.
-func (x *transactions) known() bool { return *x != transactions{} }
-
-// openTransaction is a transaction that readers of committed records wait for.
-type openTransaction struct {
-	producer int64
-	first    int64
-}
-
-// openTransactions are those of a partition, with a summary of the aborted ones.
-type openTransactions struct {
-	open      []openTransaction // by first offset
-	used      bool              // there has been a transaction
-	lastAbort int64             // offset after the last marker of an aborted transaction, 0 if there is none
-}
-
 // maxOpenTransactions bounds the open transactions of one partition.
 const maxOpenTransactions = 10_000
-
-func (o *openTransactions) began(producer, first int64) {
-	o.used = true
-	o.open = append(o.open, openTransaction{producer, first}) // offsets grow
-}
-
-func (o *openTransactions) ended(producer int64) {
-	o.open = slices.DeleteFunc(o.open, func(x openTransaction) bool { return x.producer == producer })
-}
-
-// stable returns the last stable offset of a log that ends at end. except is a producer whose
-// transaction does not count, -1 for none.
-func (o *openTransactions) stable(end, except int64) int64 {
-	for _, x := range o.open {
-		if x.producer != except {
-			return min(x.first, end)
-		}
-	}
-	return end
-}
-
-// end notes an applied marker, whose batch has the header h.
-func (t *producerTable) end(m *record.Marker, h *record.Header, index uint64) {
-	n := t.touch(m.ProducerID, m.ProducerEpoch, index)
-	if n.txn.open {
-		t.ended(n.id)
-	}
-	n.finish(m, h.BaseOffset)
-	n.lastTime = h.MaxTimestamp
-	t.used = true
-	if !m.Commit && m.First >= 0 {
-		t.lastAbort = h.BaseOffset + 1
-	}
-	t.trim(index)
-}
-
-// finish ends the producer's transaction with a marker at an offset.
-func (p *producer) finish(m *record.Marker, at int64) {
-	p.raise(m.ProducerEpoch)
-	p.txn = transactions{ended: max(p.txn.ended, m.Number), endedAt: at, coordinator: m.CoordinatorEpoch}
-}
-
-// checkTransaction returns an error if a batch does not fit the producer's transactions. number is
-// that of the transaction to which the coordinator has assigned it, 0 if the coordinator was not
-// asked. p is nil for an unknown producer.
-func (p *producer) checkTransaction(h *record.Header, number int64) error {
-	var x transactions
-	if p != nil {
-		x = p.txn
-	}
-	switch {
-	case p != nil && h.ProducerEpoch < p.epoch:
-		return ErrInvalidProducerEpoch
-	case !h.IsTransactional() && x.open:
-		return fmt.Errorf("%w: producer %d sends a plain batch during its transaction", ErrTransaction, h.ProducerID)
-	case !h.IsTransactional():
-		return nil
-	case x.open && h.ProducerEpoch != p.epoch:
-		return fmt.Errorf("%w: the transaction of producer %d with epoch %d has not ended yet", ErrTransaction, h.ProducerID, p.epoch)
-	case !x.open && number <= x.ended:
-		return fmt.Errorf("%w: the transaction of producer %d to which the batch belongs has ended", ErrTransaction, h.ProducerID)
-	}
-	return nil
-}
 
 // Ending asks a partition to end a producer's transaction.
 type Ending struct {
@@ -205,7 +98,7 @@ func (p *Partition) placeMarker(pr *endProposal, e *preparedEntry, epoch int32) 
 	if err := p.inTerm(pr.term, epoch); err != nil {
 		return false, err
 	}
-	var known producer
+	var known producers.Producer
 	if q := p.producer(pr.ProducerID); q != nil {
 		known = *q
 	}
@@ -216,32 +109,29 @@ func (p *Partition) placeMarker(pr *endProposal, e *preparedEntry, epoch int32) 
 		return false, multiraft.ErrOverloaded
 	case p.st.mirror.Active:
 		return false, nil // The open transactions are the source's.
-	case pr.Number != 0 && pr.Number <= known.txn.ended:
-		if a := p.st.producers.get(pr.ProducerID); a == nil || a.txn.ended < pr.Number {
+	case pr.Number != 0 && pr.Number <= known.LastEnded():
+		if a := p.st.producers.Get(pr.ProducerID); a == nil || a.LastEnded() < pr.Number {
 			return false, multiraft.ErrOverloaded // the first such marker is not committed yet
 		}
 		return false, nil
 	case pr.Number != 0 && pr.Number < p.ov.begun[pr.ProducerID]:
 		return false, nil // a coordinator begins a transaction only after all markers of the one before
-	case pr.Epoch < known.epoch && pr.Number != 0:
-		if a := p.st.producers.get(pr.ProducerID); a == nil || a.epoch <= pr.Epoch {
+	case pr.Epoch < known.Epoch() && pr.Number != 0:
+		if a := p.st.producers.Get(pr.ProducerID); a == nil || a.Epoch() <= pr.Epoch {
 			return false, multiraft.ErrOverloaded // the later epoch is not committed yet
 		}
 		p.logger.Warn("a coordinator's marker came for a transaction that an operator had already ended here", "producer", pr.ProducerID, "commit", pr.Commit)
 		return false, nil
-	case pr.Epoch < known.epoch:
-		return false, fmt.Errorf("%w: a marker with epoch %d, the producer has %d", ErrInvalidProducerEpoch, pr.Epoch, known.epoch)
-	case pr.Number == 0 && !known.txn.open:
+	case pr.Epoch < known.Epoch():
+		return false, fmt.Errorf("%w: a marker with epoch %d, the producer has %d", ErrInvalidProducerEpoch, pr.Epoch, known.Epoch())
+	case pr.Number == 0 && !known.InTransaction():
 		return false, fmt.Errorf("%w: producer %d has no open transaction here", ErrTransaction, pr.ProducerID)
-	case pr.Before != 0 && known.txn.first >= pr.Before:
+	case pr.Before != 0 && known.TransactionStart() >= pr.Before:
 		return false, fmt.Errorf("%w: producer %d has begun another transaction here", ErrTransaction, pr.ProducerID)
 	}
 	m := record.Marker{
 		ProducerID: pr.ProducerID, ProducerEpoch: pr.Epoch, Commit: pr.Commit, CoordinatorEpoch: pr.CoordinatorEpoch,
-		Number: pr.Number, First: -1, Stable: p.st.producers.stable(p.st.end, pr.ProducerID),
-	}
-	if known.txn.open {
-		m.First = known.txn.first
+		Number: pr.Number, First: known.TransactionStart(), Stable: p.st.producers.LastStable(p.st.end, pr.ProducerID),
 	}
 	if pr.batch, err = m.Batch(p.m.cfg.Clock.Now().UnixMilli()); err != nil {
 		return false, err
@@ -250,7 +140,7 @@ func (p *Partition) placeMarker(pr *endProposal, e *preparedEntry, epoch int32) 
 	record.SetOffset(pr.batch, pr.base, epoch)
 	p.ov.end++
 	delete(p.ov.begun, pr.ProducerID)
-	p.pending(pr.ProducerID, pr.Epoch, pr.base, e).finish(&m, pr.base)
+	p.pending(pr.ProducerID, pr.Epoch, pr.base, e).EndTransaction(&m, pr.base)
 	return true, nil
 }
 
@@ -264,13 +154,8 @@ func (p *Partition) inTerm(term uint64, epoch int32) error {
 }
 
 // OpenTransactions lists the transactions that are open here, the oldest first.
-func (p *Partition) OpenTransactions() (open []ProducerState) {
+func (p *Partition) OpenTransactions() []ProducerState {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, x := range p.st.producers.open {
-		if q := p.st.producers.get(x.producer); q != nil {
-			open = append(open, q.describe())
-		}
-	}
-	return open
+	return p.st.producers.OpenTransactions()
 }

@@ -1,4 +1,4 @@
-package partition
+package producers
 
 import (
 	"encoding/binary"
@@ -62,15 +62,15 @@ const (
 	flagsKnown     = 1<<7 - 1
 )
 
-func (p *producer) lastBase() int64 {
+func (p *Producer) lastBase() int64 {
 	if p.n == 0 {
 		return 0
 	}
-	return p.batches[p.n-1].base
+	return p.batches[p.n-1].BaseOffset
 }
 
 // expected returns the first sequence of batch i if there is no gap before it.
-func (p *producer) expected(i int) int32 {
+func (p *Producer) expected(i int) int32 {
 	if i == 0 {
 		return 0
 	}
@@ -78,7 +78,7 @@ func (p *producer) expected(i int) int32 {
 }
 
 // appendProducer encodes q, which follows prev in the page.
-func appendProducer(b []byte, prev, q *producer) []byte {
+func appendProducer(b []byte, prev, q *Producer) []byte {
 	flags := q.n
 	if q.epoch != 0 {
 		flags |= flagEpoch
@@ -87,7 +87,7 @@ func appendProducer(b []byte, prev, q *producer) []byte {
 		if q.batches[i].first != q.expected(i) {
 			flags |= flagFirst
 		}
-		if q.batches[i].appendTime != -1 {
+		if q.batches[i].AppendTime != -1 {
 			flags |= flagAppendTime
 		}
 	}
@@ -113,7 +113,7 @@ func appendProducer(b []byte, prev, q *producer) []byte {
 }
 
 // appendBatches encodes the batches of a producer, of which there is at least one.
-func (p *producer) appendBatches(b []byte, prev *producer, flags uint8) []byte {
+func (p *Producer) appendBatches(b []byte, prev *Producer, flags uint8) []byte {
 	last := p.lastBase()
 	b = binary.AppendVarint(b, last-prev.lastBase())
 	for i := range int(p.n) {
@@ -123,10 +123,10 @@ func (p *producer) appendBatches(b []byte, prev *producer, flags uint8) []byte {
 		}
 		b = binary.AppendUvarint(b, uint64(uint32(s.last-s.first)))
 		if i < int(p.n)-1 {
-			b = binary.AppendUvarint(b, uint64(last-s.base))
+			b = binary.AppendUvarint(b, uint64(last-s.BaseOffset))
 		}
 		if flags&flagAppendTime != 0 {
-			b = binary.AppendVarint(b, s.appendTime-p.lastTime)
+			b = binary.AppendVarint(b, s.AppendTime-p.lastTime)
 		}
 	}
 	return b
@@ -164,14 +164,14 @@ func (r *varints) signed() int64 {
 }
 
 // next decodes the producer that follows prev into q, which must not be prev.
-func (r *varints) next(prev, q *producer) {
+func (r *varints) next(prev, q *Producer) {
 	if len(r.b) == 0 {
 		r.bad = true
 		return
 	}
 	flags := r.b[0]
 	r.b = r.b[1:]
-	*q = producer{n: flags & flagCount}
+	*q = Producer{n: flags & flagCount}
 	if q.n > keptBatches || flags&^flagsKnown != 0 {
 		r.bad, q.n = true, 0
 		return
@@ -193,29 +193,29 @@ func (r *varints) next(prev, q *producer) {
 }
 
 // batches decodes the batches of a producer, of which there is at least one.
-func (r *varints) batches(prev, q *producer, flags uint8) {
+func (r *varints) batches(prev, q *Producer, flags uint8) {
 	last := prev.lastBase() + r.signed()
 	for i := range int(q.n) {
 		s := &q.batches[i]
-		s.first, s.base, s.appendTime = q.expected(i), last, -1
+		s.first, s.BaseOffset, s.AppendTime = q.expected(i), last, -1
 		if flags&flagFirst != 0 {
 			s.first += int32(r.signed())
 		}
 		s.last = s.first + int32(uint32(r.unsigned()))
 		if i < int(q.n)-1 {
-			s.base = last - int64(r.unsigned())
+			s.BaseOffset = last - int64(r.unsigned())
 		}
 		if flags&flagAppendTime != 0 {
-			s.appendTime = q.lastTime + r.signed()
+			s.AppendTime = q.lastTime + r.signed()
 		}
 	}
 }
 
 // producers calls fn for each producer of a page, by id, until it returns false. The pointer is
 // valid until fn returns.
-func (g *page) producers(fn func(q *producer) bool) {
+func (g *page) producers(fn func(q *Producer) bool) {
 	r := varints{b: g.data}
-	var two [2]producer
+	var two [2]Producer
 	for i := range int(g.n) {
 		q := &two[i&1]
 		if r.next(&two[1-i&1], q); !fn(q) {
@@ -225,11 +225,11 @@ func (g *page) producers(fn func(q *producer) bool) {
 }
 
 // newPage encodes producers, which must be sorted by id. There must be at least one.
-func newPage(qs []producer) page {
+func newPage(qs []Producer) page {
 	g := page{first: qs[0].id, oldest: qs[0].lastIndex, n: int32(len(qs))}
 	var scratch [4 << 10]byte
 	b := scratch[:0]
-	prev := &producer{}
+	prev := &Producer{}
 	for i := range qs {
 		q := &qs[i]
 		b = appendProducer(b, prev, q)
@@ -244,7 +244,7 @@ func newPage(qs []producer) page {
 func parsePage(b []byte, after int64) (g page, last int64, ok bool) {
 	g.data = b
 	r := varints{b: b}
-	var two [2]producer
+	var two [2]Producer
 	last = after
 	for i := 0; len(r.b) > 0; i++ {
 		q := &two[i&1]
@@ -267,21 +267,14 @@ func (a *archive) at(id int64) int {
 	return sort.Search(len(a.pages), func(i int) bool { return a.pages[i].first > id }) - 1
 }
 
-// own copies the pages' bytes, which refer to an encoded state.
-func (a *archive) own() {
-	for i := range a.pages {
-		a.pages[i].data = slices.Clone(a.pages[i].data)
-	}
-}
-
 // find reads a producer into q, and says whether the archive holds it.
-func (a *archive) find(id int64, q *producer) bool {
+func (a *archive) find(id int64, q *Producer) bool {
 	i := a.at(id)
 	if i < 0 {
 		return false
 	}
 	r := varints{b: a.pages[i].data}
-	var prev producer
+	var prev Producer
 	for range a.pages[i].n {
 		if r.next(&prev, q); q.id >= id {
 			return q.id == id
@@ -292,8 +285,8 @@ func (a *archive) find(id int64, q *producer) bool {
 }
 
 // put adds producers, which must be sorted by id, or replaces them.
-func (a *archive) put(qs []producer) {
-	all := make([]producer, 0, 2*pageProducers)
+func (a *archive) put(qs []Producer) {
+	all := make([]Producer, 0, 2*pageProducers)
 	for len(qs) > 0 {
 		i := max(0, a.at(qs[0].id))
 		n := len(qs)
@@ -304,7 +297,7 @@ func (a *archive) put(qs []producer) {
 		all = all[:0]
 		if i < len(a.pages) {
 			from := qs[:n]
-			a.pages[i].producers(func(p *producer) bool {
+			a.pages[i].producers(func(p *Producer) bool {
 				for len(from) > 0 && from[0].id < p.id {
 					all, from = append(all, from[0]), from[1:]
 				}
@@ -325,7 +318,7 @@ func (a *archive) put(qs []producer) {
 // replace replaces pages [i, j) by pages with the producers qs. At the end, where most new ids are
 // added, pages are filled up. Elsewhere the producers are divided equally, so that there is space
 // for new ones in each.
-func (a *archive) replace(i, j int, qs []producer) {
+func (a *archive) replace(i, j int, qs []Producer) {
 	for k := range a.pages[i:j] {
 		a.n -= int(a.pages[i+k].n)
 		a.size -= len(a.pages[i+k].data)
@@ -349,13 +342,13 @@ func (a *archive) replace(i, j int, qs []producer) {
 // sweep looks at up to most pages from number i on. In those for which due returns true, it removes
 // the producers for which drop does. It returns the page with which to continue, and whether it has
 // looked at all of them.
-func (a *archive) sweep(i, most int, due func(*page) bool, drop func(*producer) bool) (next int, done bool) {
+func (a *archive) sweep(i, most int, due func(*page) bool, drop func(*Producer) bool) (next int, done bool) {
 	j := min(i+most, len(a.pages))
 	if i >= j {
 		return 0, true
 	}
 	var kept []page
-	var left []producer
+	var left []Producer
 	changed := false
 	for k := i; k < j; k++ {
 		g := &a.pages[k]
@@ -364,7 +357,7 @@ func (a *archive) sweep(i, most int, due func(*page) bool, drop func(*producer) 
 			continue
 		}
 		left = left[:0]
-		g.producers(func(q *producer) bool {
+		g.producers(func(q *Producer) bool {
 			if !drop(q) {
 				left = append(left, *q)
 			}

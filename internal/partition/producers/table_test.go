@@ -1,11 +1,13 @@
-package partition
+package producers
 
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"maps"
 	"math"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"testing"
 
@@ -13,13 +15,13 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// plainTable is a model of producerTable: a map of all producers that have not expired.
-type plainTable map[int64]producer
+// plainTable is a model of Table: a map of all producers that have not expired.
+type plainTable map[int64]Producer
 
 func (m plainTable) observe(h *record.Header, index uint64) {
 	q, ok := m[h.ProducerID]
 	if !ok {
-		q = producer{id: h.ProducerID, epoch: h.ProducerEpoch}
+		q = Producer{id: h.ProducerID, epoch: h.ProducerEpoch}
 	}
 	if h.IsTransactional() && !q.txn.open {
 		q.txn.begin(h.BaseOffset)
@@ -33,9 +35,9 @@ func (m plainTable) observe(h *record.Header, index uint64) {
 func (m plainTable) end(marker *record.Marker, h *record.Header, index uint64) {
 	q, ok := m[marker.ProducerID]
 	if !ok {
-		q = producer{id: marker.ProducerID, epoch: marker.ProducerEpoch}
+		q = Producer{id: marker.ProducerID, epoch: marker.ProducerEpoch}
 	}
-	q.finish(marker, h.BaseOffset)
+	q.EndTransaction(marker, h.BaseOffset)
 	q.lastTime, q.lastIndex = h.MaxTimestamp, index
 	m[marker.ProducerID] = q
 }
@@ -59,7 +61,7 @@ type releasedTable struct {
 
 func (m releasedTable) observe(h *record.Header, index uint64) {
 	if _, ok := m.plainTable[h.ProducerID]; !ok && len(m.plainTable) >= m.most {
-		oldest := producer{lastIndex: math.MaxUint64}
+		oldest := Producer{lastIndex: math.MaxUint64}
 		for _, q := range m.plainTable {
 			if q.lastIndex < oldest.lastIndex || q.lastIndex == oldest.lastIndex && q.lastBase() < oldest.lastBase() {
 				oldest = q
@@ -70,10 +72,10 @@ func (m releasedTable) observe(h *record.Header, index uint64) {
 	m.plainTable.observe(h, index)
 }
 
-func (t *producerTable) check(tb testing.TB, want plainTable) {
+func (t *Table) check(tb testing.TB, want plainTable) {
 	tb.Helper()
 	seen := map[int64]bool{}
-	t.all(func(q *producer) {
+	t.Each(func(q *Producer) {
 		if seen[q.id] || want[q.id] != *q {
 			tb.Fatalf("%+v, want %+v (seen before: %v)", *q, want[q.id], seen[q.id])
 		}
@@ -93,7 +95,7 @@ func (t *producerTable) check(tb testing.TB, want plainTable) {
 		tb.Fatalf("open transactions %+v, want %+v", t.open, open)
 	}
 	for id := range want {
-		if q := t.get(id); q == nil || *q != want[id] {
+		if q := t.Get(id); q == nil || *q != want[id] {
 			tb.Fatalf("producer %d: %+v, want %+v", id, q, want[id])
 		}
 	}
@@ -108,7 +110,7 @@ func (t *producerTable) check(tb testing.TB, want plainTable) {
 	}
 	outdated := 0
 	for id, nd := range t.byID {
-		if found := t.quiet.find(id, &producer{}); found != nd.archived {
+		if found := t.quiet.find(id, &Producer{}); found != nd.archived {
 			tb.Fatalf("producer %d is in the archive: %v, thought to be: %v", id, found, nd.archived)
 		} else if found {
 			outdated++
@@ -119,14 +121,40 @@ func (t *producerTable) check(tb testing.TB, want plainTable) {
 	}
 }
 
+// encoded returns all parts of a table's encoding.
+func encoded(t *Table) []byte {
+	b := binary.BigEndian.AppendUint64(nil, t.ExpiredIndex())
+	return t.Pages().Append(t.AppendTransactions(t.AppendActive(b)))
+}
+
+// reloaded returns a table as it is after a restart.
+func reloaded(t *Table) (*Table, error) {
+	const version = 5
+	be := binary.BigEndian
+	b := encoded(t)
+	expired := be.Uint64(b)
+	again := NewTable()
+	b, err := again.DecodeActive(b[12:], int(be.Uint32(b[8:])), version)
+	if err != nil {
+		return nil, err
+	}
+	if b, err = again.DecodeTransactions(b); err != nil {
+		return nil, err
+	}
+	if _, err = again.DecodeArchive(b[4:], int(be.Uint32(b)), expired); err != nil {
+		return nil, err
+	}
+	return again, nil
+}
+
 // The table with its archive knows the same producers and transactions as a plain map does, after
 // any batches, markers, expiries, sweeps and restarts. Half of the runs have transactions.
 func TestProducerTableAgainstAModel(t *testing.T) {
 	long.OneThread(t)
 	for seed := range long.Or[uint64](6, 15) {
 		r := rand.New(rand.NewPCG(seed, 7))
-		st := newState()
-		st.producers.most = 1 + r.IntN(40)
+		table := NewTable()
+		table.MaxActive = 1 + r.IntN(40)
 		want, ids := plainTable{}, int64(1+r.IntN(3000))
 		index, base, fresh, forgotten := uint64(1), int64(0), int64(0), 0
 		for range 4000 {
@@ -148,7 +176,7 @@ func TestProducerTableAgainstAModel(t *testing.T) {
 				case 1:
 					h.BaseSequence = math.MaxInt32 - int32(r.IntN(3))
 				case 2:
-					h.Attributes |= attrAppendTime
+					h.Attributes |= 1 << 3 // LogAppendTime
 				case 3:
 					h.MaxTimestamp = r.Int64() - r.Int64()
 				case 4:
@@ -158,7 +186,7 @@ func TestProducerTableAgainstAModel(t *testing.T) {
 					h.Attributes |= 1 << 4 // transactional
 				}
 				want.observe(&h, index)
-				st.producers.observe(&h, index)
+				table.Observe(&h, index)
 				base += int64(h.LastOffsetDelta) + 1
 				index += uint64(r.IntN(2))
 			case k < 905 && seed%2 == 1:
@@ -170,34 +198,33 @@ func TestProducerTableAgainstAModel(t *testing.T) {
 					m := record.Marker{ProducerID: id, ProducerEpoch: q.epoch + int16(r.IntN(2)), Number: max(q.txn.ended, 0) + r.Int64N(3), CoordinatorEpoch: int32(r.IntN(9))}
 					h := record.Header{ProducerID: id, BaseOffset: base, MaxTimestamp: 1_700_000_000_000 + base}
 					want.end(&m, &h, index)
-					st.producers.end(&m, &h, index)
+					table.ObserveMarker(&m, &h, index)
 					base, index = base+1, index+1
 				}
 			case k < 910:
 				at := index - min(index, uint64(r.IntN(2000)))
 				forgotten += want.expire(at)
-				st.producers.expire(at)
+				table.Expire(at)
 			case k < 990:
-				st.producers.sweep(1 + r.IntN(4))
+				table.Sweep(1 + r.IntN(4))
 			case k < 993:
-				st.producers.archive(index)
+				table.Archive(index)
 			case k < 996:
-				data := st.encode()
-				again, err := decodeState(data)
-				if err != nil || !bytes.Equal(again.encode(), data) {
+				again, err := reloaded(table)
+				if err != nil || !bytes.Equal(encoded(again), encoded(table)) {
 					t.Fatalf("seed %d: the state does not come back: %v", seed, err)
 				}
-				again.producers.most, again.producers.forgotten = st.producers.most, st.producers.forgotten
-				st = again
+				again.MaxActive, again.forgotten = table.MaxActive, table.forgotten
+				table = again
 			default:
-				st.producers.check(t, want)
+				table.check(t, want)
 			}
 		}
-		st.producers.check(t, want)
-		for !st.producers.sweep(3) {
+		table.check(t, want)
+		for !table.Sweep(3) {
 		}
-		if st.producers.check(t, want); st.producers.len() != len(want) || int(st.producers.forgotten) != forgotten {
-			t.Fatalf("seed %d: %d producers, %d forgotten; want %d, %d", seed, st.producers.len(), st.producers.forgotten, len(want), forgotten)
+		if table.check(t, want); table.Len() != len(want) || int(table.forgotten) != forgotten {
+			t.Fatalf("seed %d: %d producers, %d forgotten; want %d, %d", seed, table.Len(), table.forgotten, len(want), forgotten)
 		}
 	}
 }
@@ -208,15 +235,15 @@ func TestANodeOfTheFirstReleaseKnowsTheNewestProducers(t *testing.T) {
 	const most = 50
 	for seed := range uint64(6) {
 		r := rand.New(rand.NewPCG(seed, 9))
-		ours, released := newProducerTable(), releasedTable{plainTable{}, most}
-		ours.most = 1 + r.IntN(60)
+		ours, released := NewTable(), releasedTable{plainTable{}, most}
+		ours.MaxActive = 1 + r.IntN(60)
 		for index := uint64(1); index < 2000; index++ {
 			h := record.Header{ProducerID: r.Int64N(300), BaseOffset: int64(index), BaseSequence: int32(index)}
-			ours.observe(&h, index)
+			ours.Observe(&h, index)
 			released.observe(&h, index)
 			if r.IntN(100) == 0 {
 				at := index - min(index, uint64(r.IntN(150)))
-				ours.expire(at)
+				ours.Expire(at)
 				released.expire(at)
 			}
 			if index%37 != 0 {
@@ -237,31 +264,27 @@ func TestANodeOfTheFirstReleaseKnowsTheNewestProducers(t *testing.T) {
 	}
 }
 
-// A state for a node of the first release lacks what that release does not know, and is otherwise
-// unchanged.
-func TestStatesForNodesOfTheFirstRelease(t *testing.T) {
-	st := newState()
-	st.replica, st.generation, st.index, st.term, st.start, st.end, st.origin, st.sum = 3, 4, 50_000, 6, 10, 100_000, 20, 77
-	for i := range int64(9000) {
-		st.producers.observe(&record.Header{BaseOffset: i, ProducerID: i % 8000, BaseSequence: int32(i / 8000)}, uint64(i+1))
+// Partitions that once had many producers take no more memory than others.
+func TestExpiredProducersGiveTheirMemoryBack(t *testing.T) {
+	long.OneThread(t)
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
 	}
-	plain := st.encode()
-	if same, err := forFirstRelease(plain); err != nil || plain[2] != stateVersionPlain || &same[0] != &plain[0] {
-		t.Fatalf("version %d, %v", plain[2], err)
+	before, all := heap(), make([]*Table, 10)
+	for i := range all {
+		all[i] = NewTable()
+		for id := range int64(3 * DefaultMaxActive) {
+			all[i].Observe(&record.Header{ProducerID: id, BaseOffset: id}, uint64(id+1))
+		}
+		all[i].Expire(3 * DefaultMaxActive)
+		for !all[i].Sweep(1024) {
+		}
 	}
-	for i := range int64(6000) {
-		st.producers.observe(&record.Header{BaseOffset: 9000 + i, ProducerID: 20_000 + i}, uint64(9001+i))
+	if left := (heap() - before) / int64(len(all)); left > 100<<10 {
+		t.Errorf("%d bytes are left of the producers of each partition", left)
 	}
-	data := st.encode()
-	told, err := forFirstRelease(data)
-	if err != nil || data[2] != stateVersionArchive || told[2] != stateVersionPlain || !bytes.Equal(told[8:72], data[8:72]) {
-		t.Fatalf("versions %d and %d, %v", data[2], told[2], err)
-	}
-	got, err := decodeState(told)
-	if err != nil || got.producers.len() != maxEncodedProducers || len(got.producers.quiet.pages) != 0 {
-		t.Fatalf("%d producers, %v", got.producers.len(), err)
-	}
-	if want := st.producers.newest(maxEncodedProducers); !slices.Equal(got.producers.newest(maxEncodedProducers), want) {
-		t.Fatal("not the newest producers")
-	}
+	runtime.KeepAlive(all)
 }
