@@ -71,7 +71,7 @@ func (l *linked) order(ctx context.Context, verb, topic string) error {
 	if verb == "create" {
 		l.created = append(l.created, topic)
 	}
-	_, err := ops.ExecuteLinkCommand(ctx, l.admin, metadata.LinkCommand{Verb: verb, Name: "bench", Execute: true, All: true, Settings: metadata.LinkSettings{Topics: topic, Groups: ".*"}})
+	_, err := l.admin.ExecuteLinkCommand(ctx, metadata.LinkCommand{Verb: verb, Name: "bench", Execute: true, All: true, Settings: metadata.LinkSettings{Topics: topic, Groups: ".*"}})
 	return err
 }
 
@@ -246,7 +246,7 @@ func (l *linked) promote(ctx context.Context) error {
 		return err
 	}
 	err = poll(ctx, "the promotion", func() bool {
-		links, err := ops.DescribeLinks(ctx, l.admin, "")
+		links, err := l.admin.DescribeLinks(ctx, "")
 		return err == nil && links[0].Mirrors[0].Stage == metadata.Promoted
 	})
 	if took := time.Since(began).Seconds(); err == nil {

@@ -83,7 +83,7 @@ func until(ctx context.Context, what string, done func() (bool, error)) error {
 
 func (t *tiers) awaitBucket(ctx context.Context, what string, done func(*ops.Bucket) bool) error {
 	return until(ctx, what, func() (bool, error) {
-		st, err := ops.DescribeBucket(ctx, t.about)
+		st, err := t.about.DescribeBucket(ctx)
 		return err == nil && done(st), err
 	})
 }
@@ -93,7 +93,7 @@ func (t *tiers) produceWithUploads(ctx context.Context) error {
 	if err := t.produce(ctx); err != nil {
 		return err
 	}
-	st, err := ops.DescribeBucket(ctx, t.about)
+	st, err := t.about.DescribeBucket(ctx)
 	if err == nil {
 		t.printf("at the end: %s", st.Summary())
 	}
@@ -172,7 +172,7 @@ func (t *tiers) restore(ctx context.Context) error {
 	}
 	began := time.Now()
 	if err == nil {
-		err = ops.Order(ctx, t.about, remote.Order{Create: "bench"})
+		err = t.about.Order(ctx, remote.Order{Create: "bench"})
 	}
 	if err == nil {
 		err = t.awaitBucket(ctx, "the backup", func(st *ops.Bucket) bool { return len(st.Backups) > 0 && st.Backups[0].State == remote.Done })

@@ -51,7 +51,7 @@ func searcher(t *testing.T, key kmsg.Key, between func()) (*ops.Cluster, context
 // search looks for transactions that hang, again while coordinators load.
 func search(ctx context.Context, s *ops.Cluster, longer time.Duration) (found []ops.OpenTransaction, err error) {
 	for {
-		if found, err = ops.Hanging(ctx, s, nil, longer); err == nil || ctx.Err() != nil {
+		if found, err = s.Hanging(ctx, nil, longer); err == nil || ctx.Err() != nil {
 			return found, err
 		}
 	}
@@ -98,7 +98,7 @@ func TestATransactionThatEndsDuringTheSearchDoesNotHang(t *testing.T) {
 		}
 	})
 	beginOld(t, producer)
-	if found, err := ops.Hanging(ctx, s, []string{"t"}, time.Minute); err != nil || len(found) > 0 {
+	if found, err := s.Hanging(ctx, []string{"t"}, time.Minute); err != nil || len(found) > 0 {
 		t.Errorf("found %+v, error %v", found, err)
 	}
 }
@@ -126,7 +126,7 @@ func TestTheSearchForHangingTransactionsIncludesOffsets(t *testing.T) {
 		t.Errorf("its coordinator knows it, and it hangs: %+v, error %v", found, err)
 	}
 	for _, want := range []int{2, 0} {
-		found, err := ops.OpenTransactions(ctx, s, nil)
+		found, err := s.OpenTransactions(ctx, nil)
 		if err != nil || len(found) != want {
 			t.Fatalf("found %+v, want %d; error %v", found, want, err)
 		}

@@ -99,7 +99,7 @@ func TestATransactionWhoseCoordinatorIsDownDoesNotHang(t *testing.T) {
 		m, err := s.Admin.Metadata(t.Context(), "t")
 		if err == nil && !slices.Contains(m.Brokers.NodeIDs(), coordinator.NodeID) {
 			var found []ops.OpenTransaction
-			if found, err = ops.Hanging(t.Context(), s, []string{"t"}, time.Minute); err == nil {
+			if found, err = s.Hanging(t.Context(), []string{"t"}, time.Minute); err == nil {
 				t.Fatalf("the search succeeds, and finds %+v", found)
 			}
 			if strings.Contains(err.Error(), metadata.TransactionTopic) {

@@ -88,7 +88,7 @@ func (a *attachment) fill(ctx context.Context) error {
 		return badRequest("the format is jsonl or csv, not %q", visible(format))
 	}
 	found := false
-	if err := ops.Scan(ctx, a.r.Cluster, s.query, func(rec *kgo.Record) error { found = true; return write(rec) }); err != nil {
+	if err := a.r.Scan(ctx, s.query, func(rec *kgo.Record) error { found = true; return write(rec) }); err != nil {
 		return err
 	}
 	if !found && s.wanted != nil && len(s.wanted.Doubts()) > 0 {

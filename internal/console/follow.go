@@ -49,7 +49,7 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t ops.Topic) error {
 	if err != nil {
 		return err
 	}
-	v, unread, err := ops.SurveyTopic(r.ctx, r.Cluster, t.Name, nil)
+	v, unread, err := r.SurveyTopic(r.ctx, t.Name, nil)
 	if err != nil {
 		return err
 	}

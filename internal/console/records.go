@@ -278,7 +278,7 @@ func (s selection) forPrograms(r *request, found *ops.Found) (view, error) {
 // withheld returns the marks for records of transactions. A page is shown without them if the
 // cluster does not answer.
 func (r *request) withheld(records ...*kgo.Record) map[*kgo.Record]string {
-	marks, err := ops.Withheld(r.ctx, r.Cluster, records)
+	marks, err := r.Withheld(r.ctx, records)
 	if err != nil {
 		r.Note("Records of aborted transactions are not marked: " + sentence(err))
 	}

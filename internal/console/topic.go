@@ -31,7 +31,7 @@ var partitionColumns = columns[ops.Partition]{
 
 // describe describes a topic, and notes the partitions whose offsets are unknown.
 func describe(r *request, topic string, allConfigs bool) ([]ops.TopicDetail, error) {
-	v, unread, err := ops.SurveyTopic(r.ctx, r.Cluster, topic, nil)
+	v, unread, err := r.SurveyTopic(r.ctx, topic, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -106,7 +106,7 @@ func topics(r *request) (view, error) {
 			rows[i].Totals = totals[rows[i].Name]
 		}
 	}, "records", "size")
-	marks := ops.MarksOf(r.ctx, r.Cluster, namesOf(p.Topics, name)...)
+	marks := r.MarksOf(r.ctx, namesOf(p.Topics, name)...)
 	for i, t := range p.Topics {
 		p.Topics[i].Marks = marks[t.Name]
 	}

@@ -40,7 +40,7 @@ func (o *options) order(cmd *cobra.Command, what remote.Order, done func(context
 	}
 	defer end()
 	limited, cancel := context.WithTimeout(ctx, o.timeout)
-	err = ops.Order(limited, s.Cluster, what)
+	err = s.Order(limited, what)
 	if cancel(); err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func backupCreate(o *options) *cobra.Command {
 }
 
 func backupEnded(ctx context.Context, s *session, name string) (bool, error) {
-	st, err := ops.DescribeBucket(ctx, s.Cluster)
+	st, err := s.DescribeBucket(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -132,7 +132,7 @@ func (o *options) inBucket(cmd *cobra.Command, address string, work func(context
 func backupList(o *options) *cobra.Command {
 	var address string
 	ofCluster := o.run(func(ctx context.Context, s *session, _ []string) error {
-		st, err := ops.DescribeBucket(ctx, s.Cluster)
+		st, err := s.DescribeBucket(ctx)
 		if err != nil {
 			return err
 		}
@@ -229,7 +229,7 @@ func backupDelete(o *options) *cobra.Command {
 				fmt.Fprintf(s.errs, "backup %s would be deleted\n", args[0])
 				return errNotExecuted
 			}
-			err := ops.Order(ctx, s.Cluster, remote.Order{Delete: args[0]})
+			err := s.Order(ctx, remote.Order{Delete: args[0]})
 			if err == nil {
 				fmt.Fprintf(s.errs, "%s deleted\n", args[0])
 			}
@@ -280,7 +280,7 @@ func topicRestore(o *options) *cobra.Command {
 func topicRestored(ctx context.Context, s *session, name string) (bool, error) {
 	ends, unready := s.Admin.ListEndOffsets(ctx, name)
 	unready = cmp.Or(unready, ends.Error())
-	st, err := ops.DescribeBucket(ctx, s.Cluster)
+	st, err := s.DescribeBucket(ctx)
 	if err != nil {
 		return false, err
 	}

@@ -6,8 +6,6 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
-
-	"github.com/chronik-go/chronik/internal/ops"
 )
 
 func clusterAbandonDisk(o *options) *cobra.Command {
@@ -34,7 +32,7 @@ func clusterAbandonDisk(o *options) *cobra.Command {
 					fmt.Fprintf(s.out, "the old disk of node %d can't be retired: %s\n", id, claim.Why)
 				}), errNotExecuted)
 			}
-			if err := ops.AbandonDisk(ctx, s.Cluster, id); err != nil {
+			if err := s.AbandonDisk(ctx, id); err != nil {
 				return err
 			}
 			fmt.Fprintf(s.errs, "the old disk of node %d was given up: see chronik cluster status for the partitions that stay without a leader\n", id)

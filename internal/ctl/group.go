@@ -159,7 +159,7 @@ func groupSeek(o *options) *cobra.Command {
 			if other == "" && file == "" {
 				rows, err = s.PlanSeek(ctx, g, topics, partitions, to, by)
 			} else if err == nil {
-				rows, err = ops.PlanSeekTo(ctx, s.Cluster, g, topics, partitions, given)
+				rows, err = s.PlanSeekTo(ctx, g, topics, partitions, given)
 			}
 			if err != nil {
 				return err

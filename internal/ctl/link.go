@@ -50,7 +50,7 @@ func (o *options) linkAction(what *metadata.LinkCommand, work func(context.Conte
 func sendLinkCommand(ctx context.Context, s *session, what metadata.LinkCommand) (*metadata.LinkResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout+sourceTime)
 	defer cancel()
-	result, err := ops.ExecuteLinkCommand(ctx, s.Cluster, what)
+	result, err := s.ExecuteLinkCommand(ctx, what)
 	for i := 0; err == nil && i < len(result.Notes); i++ {
 		s.note(result.Notes[i])
 	}
@@ -134,7 +134,7 @@ func linkStatus(o *options) *cobra.Command {
 	return &cobra.Command{Use: "status [NAME]", Short: "Show the mirrors, their lag, and what is left out", Args: cobra.MaximumNArgs(1),
 		Long: "Show the mirrors, their lag, and what is left out. With a name, -o json has each partition too.",
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
-			links, err := ops.DescribeLinks(ctx, s.Cluster, cmp.Or(args...))
+			links, err := s.DescribeLinks(ctx, cmp.Or(args...))
 			if err != nil {
 				return err
 			}

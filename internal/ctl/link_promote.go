@@ -48,7 +48,7 @@ func insist[T any](ctx context.Context, s *session, try func() (T, error)) (T, e
 func describeLink(ctx context.Context, s *session, name string, topics []string) (ops.Link, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	links, err := ops.DescribeLinks(ctx, s.Cluster, name)
+	links, err := s.DescribeLinks(ctx, name)
 	if err != nil {
 		return ops.Link{}, err
 	}

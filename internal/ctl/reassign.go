@@ -95,7 +95,7 @@ func (s *session) keepTargets(ctx context.Context, parts []kadm.PartitionDetail,
 	for _, p := range parts {
 		set.Add(p.Topic, p.Partition)
 	}
-	targets, err := ops.Targets(ctx, s.Cluster, set)
+	targets, err := s.Targets(ctx, set)
 	if err != nil && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		return err
 	}

@@ -104,7 +104,7 @@ func txnAbort(o *options) *cobra.Command {
 
 // abortHanging writes an abort marker for the transaction that begins at an offset.
 func (s *session) abortHanging(ctx context.Context, topic string, partition int32, start int64) error {
-	producers, err := ops.OpenProducers(ctx, s.Cluster, topic, []int32{partition})
+	producers, err := s.OpenProducers(ctx, topic, []int32{partition})
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func txnFindHanging(o *options) *cobra.Command {
 			"You need permission to describe all transactional ids. Otherwise the live transactions of the others are listed too.",
 		Args: cobra.NoArgs,
 		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
-			rows, err := ops.Hanging(ctx, s.Cluster, topics, longer)
+			rows, err := s.Hanging(ctx, topics, longer)
 			if err != nil {
 				return err
 			}

@@ -38,7 +38,7 @@ func newShareGroup(s *shard, g *group) *shareGroup {
 }
 
 // findShareGroup returns a share group that takes another request.
-func findShareGroup(s *shard, id string, create bool) (*shareGroup, error) {
+func (s *shard) findShareGroup(id string, create bool) (*shareGroup, error) {
 	g, err := s.find(id)
 	if create && errors.Is(err, ErrGroupNotFound) {
 		if g, err = s.findOrCreate(id); err == nil {
@@ -64,7 +64,7 @@ func askShare[T any](c *Coordinator, id string, create bool, age time.Duration, 
 		return
 	}
 	askRecent(c, id, age, done, func(s *shard, done func(T, error)) {
-		if sg, err := findShareGroup(s, id, create); err != nil {
+		if sg, err := s.findShareGroup(id, create); err != nil {
 			s.Reply(func() { done(none, err) })
 		} else {
 			handle(sg, done)
@@ -73,7 +73,7 @@ func askShare[T any](c *Coordinator, id string, create bool, age time.Duration, 
 }
 
 // replayShare replays a record of a share group.
-func replayShare(s *shard, key, value []byte) error {
+func (s *shard) replayShare(key, value []byte) error {
 	id, k, err := share.ParseKey(key)
 	g := s.groups[id]
 	if err != nil || g == nil && value == nil {

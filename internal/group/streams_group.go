@@ -34,7 +34,7 @@ func newStreamsGroup(s *shard, g *group) *streamsGroup {
 
 // findStreamsGroup returns a streams group that takes another request. For a member that joins, it
 // makes one of a new or empty classic group.
-func findStreamsGroup(s *shard, id string, joins bool) (*streamsGroup, error) {
+func (s *shard) findStreamsGroup(id string, joins bool) (*streamsGroup, error) {
 	find := s.find
 	if joins {
 		find = s.findOrCreate
@@ -57,7 +57,7 @@ func findStreamsGroup(s *shard, id string, joins bool) (*streamsGroup, error) {
 }
 
 // replayStreams replays a record of a streams group.
-func replayStreams(s *shard, key, value []byte) error {
+func (s *shard) replayStreams(key, value []byte) error {
 	id, k, err := streams.ParseKey(key)
 	if err != nil {
 		return err
@@ -84,7 +84,7 @@ func (c *Coordinator) StreamsHeartbeat(hb streams.Heartbeat, done func(streams.A
 		return
 	}
 	askRecent(c, hb.Group, c.heartbeatAge(), done, func(s *shard, done func(streams.Answer, error)) {
-		sg, err := findStreamsGroup(s, hb.Group, hb.MemberEpoch == 0)
+		sg, err := s.findStreamsGroup(hb.Group, hb.MemberEpoch == 0)
 		if err != nil {
 			s.Reply(func() { done(a, err) })
 			return
@@ -112,7 +112,7 @@ func (c *Coordinator) StreamsHeartbeat(hb streams.Heartbeat, done func(streams.A
 // StreamsMeasured passes end offsets to streams.Group.Measured, if this node still has the group.
 func (c *Coordinator) StreamsMeasured(id, member string, ends []kmsg.TaskOffset) {
 	askError(c, id, c.heartbeatAge(), func(error) {}, func(s *shard, done func(error)) {
-		sg, err := findStreamsGroup(s, id, false)
+		sg, err := s.findStreamsGroup(id, false)
 		if err == nil {
 			sg.state.Measured(member, ends)
 		}
@@ -140,7 +140,7 @@ func (c *Coordinator) DescribeStreams(id string, done func(streams.Description, 
 		return
 	}
 	ask(c, id, done, func(s *shard, done func(streams.Description, error)) {
-		sg, err := findStreamsGroup(s, id, false)
+		sg, err := s.findStreamsGroup(id, false)
 		if err != nil {
 			s.Reply(func() { done(d, err) })
 			return

@@ -72,7 +72,7 @@ func (c *caching) within(r *Replica, entries []raftpb.Entry) (d time.Duration) {
 			return 0
 		}
 	}
-	if !allCanVote(r) {
+	if !r.allCanVote() {
 		return 0
 	}
 	c.used = true
@@ -82,7 +82,7 @@ func (c *caching) within(r *Replica, entries []raftpb.Entry) (d time.Duration) {
 // allCanVote says whether an election that needs all voters could succeed. A node has two members
 // while a damaged or lost replica is replaced, and that replica never votes again. During a change
 // of members, the voter with the longest log may not know yet that it can campaign.
-func allCanVote(r *Replica) bool {
+func (r *Replica) allCanVote() bool {
 	if cs := r.confs.last(); len(cs.Learners) > 0 || len(cs.VotersOutgoing) > 0 {
 		return false
 	}
@@ -226,7 +226,7 @@ func (c *caching) leaderKnown() {
 }
 
 // NeedsAllVotes says whether a replica has got doubtful votes since it last knew a leader.
-func NeedsAllVotes(r *Replica) bool { return r.caching.waiting.Load() }
+func (r *Replica) NeedsAllVotes() bool { return r.caching.waiting.Load() }
 
 // answered gives raft a follower's answer to an append or a heartbeat.
 func (c *caching) answered(r *Replica, m raftpb.Message) {

@@ -32,7 +32,7 @@ func (r *Replica) lagTick() {
 	}
 	if r.tickCount >= r.lag.at {
 		r.lookForLag(r.lag.commit)
-		probeLog(r, r.lag.commit)
+		r.probeLog(r.lag.commit)
 		r.lag.commit, r.lag.at = r.commit.Load(), r.tickCount+election
 	}
 }

@@ -35,11 +35,11 @@ func (r *Replica) TransferTo(replica uint64) {
 // A successor may need this replica's vote, and gets it only with the whole log. So the leader
 // first holds proposals back until the successor has it, for two election timeouts at most.
 func (r *Replica) StepDown() {
-	r.shard.post(event{r: r, kind: evFunc, fn: func() { resign(r) }})
+	r.shard.post(event{r: r, kind: evFunc, fn: r.resign})
 }
 
 // resign is StepDown on the shard.
-func resign(r *Replica) {
+func (r *Replica) resign() {
 	st := r.rn.BasicStatus()
 	if st.RaftState != raft.StateLeader || r.resigning != nil {
 		return
@@ -55,13 +55,13 @@ func resign(r *Replica) {
 
 // resignIfLogHangs has a leader step down whose log hangs, once the others have committed an entry
 // without it. It can't apply that entry, and no transfer reaches voters on unfit nodes (rule 11).
-func resignIfLogHangs(r *Replica) {
+func (r *Replica) resignIfLogHangs() {
 	if !r.shard.logHangs || !r.view.Load().isLeader {
 		return
 	}
 	lacksCommitted := func(p Progress) bool { return p.Replica == r.id && p.Match < r.commit.Load() }
 	if slices.ContainsFunc(r.progress(), lacksCommitted) {
-		resign(r)
+		r.resign()
 		return
 	}
 	// An applier that hangs too may hold all proposals back. An empty entry then shows whether the
@@ -73,9 +73,9 @@ func resignIfLogHangs(r *Replica) {
 
 // probeLog gives an idle log a write if the leader has not applied the entry at due. A disk that
 // has stopped the applier may hold all proposals back, and only a write shows that it hangs.
-func probeLog(r *Replica, due uint64) {
+func (r *Replica) probeLog(due uint64) {
 	if r.applied.Load() < due && r.svc.cfg.Log.Stalled() == 0 {
-		syncHardState(r)
+		r.syncHardState()
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // isMember says whether a replica votes in the Raft group, or is a learner there.
-func isMember(r *Replica, replica uint64) bool {
+func (r *Replica) isMember(replica uint64) bool {
 	cs := r.confs.last()
 	return slices.Contains(slices.Concat(cs.Voters, cs.VotersOutgoing, cs.Learners, cs.LearnersNext), replica)
 }
@@ -71,7 +71,7 @@ var errNeedsFenced = errors.New("the membership change needs the vote of a fence
 
 // needsFenced says whether a change leads to voters among which is one of fencedPeers, while the
 // active others are no majority.
-func needsFenced(r *Replica, cc raftpb.ConfChangeV2) bool {
+func (r *Replica) needsFenced(cc raftpb.ConfChangeV2) bool {
 	after, _ := configAfter(r.confs.last(), cc)
 	fenced, active := false, 0
 	for _, p := range r.progress() {
@@ -113,7 +113,7 @@ func (r *Replica) tellCommit(responses []raftpb.Message) {
 // learnCommit takes the commit index from the refusal of a replica that has left the Raft group.
 func (r *Replica) learnCommit(m raftpb.Message) {
 	if m.Reject && r.view.Load().leader == 0 {
-		commitWithoutLeader(r, m.From, m.Term, m.Index, m.LogTerm)
+		r.commitWithoutLeader(m.From, m.Term, m.Index, m.LogTerm)
 	}
 }
 
@@ -125,7 +125,7 @@ func (r *Replica) learnCommit(m raftpb.Message) {
 // offerCommit adds the commit index to a request for a pre-vote, and the term of its entry as the
 // RejectHint. Replicas of earlier releases ignore both. A damaged log refuses writes before the
 // replica is fenced, so it may still have an entry that the committed one has replaced.
-func offerCommit(r *Replica, m *raftpb.Message) {
+func (r *Replica) offerCommit(m *raftpb.Message) {
 	if m.Type != raftpb.MsgPreVote || r.log.Damage() != nil {
 		return
 	}
@@ -137,9 +137,9 @@ func offerCommit(r *Replica, m *raftpb.Message) {
 // acceptCommit takes the commit index from a request for a pre-vote. Other voters do not, because
 // it would end their own campaigns. A learner does not wait until it has no leader: it has no
 // election timeout at which to forget a silent one.
-func acceptCommit(r *Replica, m raftpb.Message) {
+func (r *Replica) acceptCommit(m raftpb.Message) {
 	if joint := len(r.confs.last().VotersOutgoing) > 0; !r.votes() || joint && r.view.Load().leader == 0 {
-		commitWithoutLeader(r, m.From, m.Term-1, m.Commit, m.RejectHint) // m.Term is the candidate's next
+		r.commitWithoutLeader(m.From, m.Term-1, m.Commit, m.RejectHint) // m.Term is the candidate's next
 	}
 }
 
@@ -150,7 +150,7 @@ func acceptCommit(r *Replica, m raftpb.Message) {
 // Package raft accepts a commit index only from a leader. So it gets an empty append, and forgets
 // this leader at once. Unlike a heartbeat, that has raft check the entry's term too: raft may have
 // replaced the entry since the last Ready.
-func commitWithoutLeader(r *Replica, from, term, index, entryTerm uint64) {
+func (r *Replica) commitWithoutLeader(from, term, index, entryTerm uint64) {
 	if index <= r.hard.Commit {
 		return
 	}

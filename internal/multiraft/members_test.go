@@ -198,7 +198,7 @@ func TestARefusalCommitsNoEntryThatWasJustReplaced(t *testing.T) {
 	c.stop(6)
 	c.mustPropose(c.leader(), "a")
 	c.expect("a")
-	if r := c.replica(2); r.Fenced() || isMember(r, replicaOf(6)) {
+	if r := c.replica(2); r.Fenced() || r.isMember(replicaOf(6)) {
 		t.Errorf("node 2 is fenced: %v; its members: %v", r.Fenced(), r.MemberIDs())
 	}
 }

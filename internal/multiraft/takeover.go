@@ -118,7 +118,7 @@ func (s Survivor) TakeOver(term, below uint64, data []byte) {
 }
 
 // discardMembers applies all steps of the change of TakeOver but the last, which it returns.
-func discardMembers(r *Replica, add raftpb.ConfChangeSingle) raftpb.ConfChangeV2 {
+func (r *Replica) discardMembers(add raftpb.ConfChangeSingle) raftpb.ConfChangeV2 {
 	cs := r.confs.last()
 	if len(cs.Voters) == 0 { // a new replica, which has not got its first snapshot
 		return raftpb.ConfChangeV2{Changes: []raftpb.ConfChangeSingle{add}}

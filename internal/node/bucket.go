@@ -109,7 +109,7 @@ func (t *tiers) open(c *Core) {
 	t.tier = tier.New(tuned(c.tune.Tier, cfg))
 	t.backups = backup.New(backup.Config{
 		Tier: t.tier, Controller: c.controller, Settings: c.cfg.Remote, Live: c.view.Live, Number: c.configs.number, TrustsClock: c.configs.trustsClock,
-		EarlierGroups: func() bool { return earlierGroups(c) },
+		EarlierGroups: c.earlierGroups,
 		Leader: func(raftGroup uint64) int32 {
 			node, _ := c.view.Leader(raftGroup)
 			return node
@@ -172,7 +172,7 @@ func (t *tiers) close() {
 }
 
 // registerBucket registers the metrics of the bucket. They are 0 on a node without one.
-func registerBucket(c *Core, reg prometheus.Registerer) {
+func (c *Core) registerBucket(reg prometheus.Registerer) {
 	t, client := c.tiers, &bucket.Client{}
 	if t != nil {
 		client = t.clients[0]

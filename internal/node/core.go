@@ -177,7 +177,7 @@ func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.memory.report = env.CleanerMemory
-	if err := foundAgain(ctx, c); err != nil {
+	if err := c.foundAgain(ctx); err != nil {
 		return nil, err
 	}
 	place, err := reconcile.FindPlace(ctx, env.Identity, env.WAL, c.join)
@@ -271,14 +271,14 @@ func (c *Core) Start() {
 	c.Links.Changed("")
 	c.reconciler.Start(c.ctx)
 	for _, id := range c.env.Peers.Peers() {
-		tellConnection(c, id) // The peer may have connected before the core was open.
+		c.tellConnection(id) // The peer may have connected before the core was open.
 	}
 }
 
 // tellConnection tells a core whether a peer is connected. The transport may report a change
 // between the check and the call, and the call would undo that report. So each call is followed by
 // another check.
-func tellConnection(c *Core, peer int32) {
+func (c *Core) tellConnection(peer int32) {
 	for up := false; c.env.Peers.Connected(peer) != up; {
 		if up = !up; up {
 			c.HandlePeerUp(peer)

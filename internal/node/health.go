@@ -8,7 +8,6 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster"
 	"github.com/chronik-go/chronik/internal/metadata"
-	"github.com/chronik-go/chronik/internal/multiraft"
 )
 
 const (
@@ -115,14 +114,14 @@ func (n *Node) logPartitions(state string, h *cluster.Health) {
 }
 
 // troubleOf implements broker.Config.Trouble.
-func troubleOf(c *Core, p *metadata.Partition) (metadata.Cause, string) {
-	if cause, detail := replicaTrouble(c, p); cause != "" || !p.Recovery.Pending() || !c.controller.Leads() {
+func (c *Core) troubleOf(p *metadata.Partition) (metadata.Cause, string) {
+	if cause, detail := c.replicaTrouble(p); cause != "" || !p.Recovery.Pending() || !c.controller.Leads() {
 		return cause, detail
 	}
 	return metadata.Recovering, c.Recovery.Waits()
 }
 
-func replicaTrouble(c *Core, p *metadata.Partition) (metadata.Cause, string) {
+func (c *Core) replicaTrouble(p *metadata.Partition) (metadata.Cause, string) {
 	switch r, open := c.raft.Group(p.Group); {
 	case !open:
 		return c.reconciler.WhyClosed(p)
@@ -130,7 +129,7 @@ func replicaTrouble(c *Core, p *metadata.Partition) (metadata.Cause, string) {
 		return metadata.Fenced, ""
 	case slices.ContainsFunc(p.All(), func(old metadata.Replica) bool { return old.Node == c.cfg.ID() && p.Lost(old.ID) }):
 		return metadata.Refilled, ""
-	case multiraft.NeedsAllVotes(r):
+	case r.NeedsAllVotes():
 		return metadata.NeedsAllVotes, ""
 	case int(p.Wanted) > len(p.Replicas) && !p.Recovery.Pending():
 		return metadata.Regrowing, ""

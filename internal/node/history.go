@@ -33,7 +33,7 @@ func RecordHistory(n *Node, at time.Time) {
 		}
 	}
 	_, s.MoreTopics = s.Traffic["(others)"] // as the metrics call those without counters of their own
-	lags, queues := c.findLags(), findQueues(c)
+	lags, queues := c.findLags(), c.findQueues()
 	s.MoreLags = lags.left > 0 || len(queues) > maxLags
 	for _, l := range lags.all {
 		s.Lags[history.Reader{Group: l.group, Topic: l.topic}] = l.sum

@@ -23,7 +23,7 @@ func newLinks(c *Core) *link.Service {
 }
 
 // registerLinks registers the metrics of each link.
-func registerLinks(c *Core, reg prometheus.Registerer) {
+func (c *Core) registerLinks(reg prometheus.Registerer) {
 	var last remembered[[]link.Metrics]
 	l := &labelled{collect: func(emit func([]string, ...float64)) {
 		for _, f := range last.get(c.env.Clock, time.Second, c.Links.Metrics) {

@@ -68,9 +68,9 @@ func (c *Core) registerMetrics(reg prometheus.Registerer, health func() cluster.
 	c.registerTransactions(m)
 	c.registerTopics(reg)
 	c.registerGroups(reg)
-	registerShares(c, reg)
-	registerBucket(c, reg)
-	registerLinks(c, reg)
+	c.registerShares(reg)
+	c.registerBucket(reg)
+	c.registerLinks(reg)
 }
 
 // registerTransactions registers the metrics of the transactional ids that this node coordinates.

@@ -21,7 +21,7 @@ type queueFigures struct {
 
 // findQueues returns the figures of all pairs of a share group and a topic, the longest queue
 // first.
-func findQueues(c *Core) (all []*queueFigures) {
+func (c *Core) findQueues() (all []*queueFigures) {
 	known := map[[2]string]*queueFigures{}
 	for _, p := range c.partitions.Partitions() {
 		var groups []string
@@ -63,7 +63,7 @@ func fullPartitions(partitions *partition.Manager) map[string]int {
 }
 
 // registerShareLimits registers the metric of the bounds that keep records from share groups.
-func registerShareLimits(c *Core, reg prometheus.Registerer, queues func() []*queueFigures) {
+func (c *Core) registerShareLimits(reg prometheus.Registerer, queues func() []*queueFigures) {
 	l := &labelled{collect: func(emit func([]string, ...float64)) {
 		series := map[[3]string]int{}
 		for _, f := range queues() {
@@ -89,10 +89,10 @@ func registerShareLimits(c *Core, reg prometheus.Registerer, queues func() []*qu
 }
 
 // registerShares registers the metrics of share groups.
-func registerShares(c *Core, reg prometheus.Registerer) {
+func (c *Core) registerShares(reg prometheus.Registerer) {
 	var last remembered[[]*queueFigures]
 	queues := func() []*queueFigures {
-		return last.get(c.env.Clock, healthAge, func() []*queueFigures { return findQueues(c) })
+		return last.get(c.env.Clock, healthAge, func() []*queueFigures { return c.findQueues() })
 	}
 	l := &labelled{collect: func(emit func([]string, ...float64)) {
 		all := queues()
@@ -106,7 +106,7 @@ func registerShares(c *Core, reg prometheus.Registerer) {
 		"Add up the nodes. At most 1000 pairs of a group and a topic have series, those with the most.", "group", "topic")
 	l.add(prometheus.GaugeValue, "share_locked_records", "Records that the members of a share group hold, in the partitions of a topic that are led here.", "group", "topic")
 	reg.MustRegister(l)
-	registerShareLimits(c, reg, queues)
+	c.registerShareLimits(reg, queues)
 
 	m, shares, counts := metrics{reg: reg, subsystem: "share"}, broker.SharesOf(c.broker), c.partitions.ShareCounts()
 	of := func(f func() int64) func() float64 { return func() float64 { return float64(f()) } }

@@ -13,7 +13,7 @@ import (
 )
 
 // foundAgain carries out the order of `chronik recover`, if the node has one.
-func foundAgain(ctx context.Context, c *Core) error {
+func (c *Core) foundAgain(ctx context.Context) error {
 	e := c.env
 	return recovery.Found(ctx, recovery.Founding{
 		Identity: e.Identity, WAL: e.WAL, Clock: e.Clock, Logger: c.log, Peers: e.Peers, Invite: e.Invite, Stage: c.stage,
@@ -30,7 +30,7 @@ func newRecovery(c *Core) *recovery.Service {
 }
 
 // recovering returns metadata.Image.Recovering for the current image.
-func recovering(c *Core) func(topic string, index int32) bool {
+func (c *Core) recovering() func(topic string, index int32) bool {
 	return func(topic string, index int32) bool { return c.metadata.Image().Recovering(topic, index) }
 }
 

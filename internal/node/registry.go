@@ -19,12 +19,12 @@ import (
 func newRegistry(c *Core) (*registry.Registry, error) {
 	return registry.New(registry.Config{
 		Node: c.cfg.ID(), Clock: c.env.Clock, Logger: c.log, Image: c.metadata.Image, Log: c.logOf(metadata.SchemasTopic),
-		Leader: c.view.Leader, Call: c.env.Peers.Call, Claim: func(ctx context.Context) error { return claimSchemas(ctx, c) },
+		Leader: c.view.Leader, Call: c.env.Peers.Call, Claim: c.claimSchemas,
 	})
 }
 
 // claimSchemas implements registry.Config.Claim. The topic is replicated as that of groups is.
-func claimSchemas(ctx context.Context, c *Core) error {
+func (c *Core) claimSchemas(ctx context.Context) error {
 	t := c.metadata.Image().Topics.At(metadata.SchemasTopic)
 	if !t.OfRegistry() {
 		img, err := c.controller.Read(ctx)

@@ -18,7 +18,7 @@ func (c *Core) openTransactions() (err error) {
 		End:             func(p txn.Partition, e partition.Ending, done func(error)) { c.broker.EndTransaction(p, e, done) },
 		MaxMessageBytes: func() int { return c.configs.messageBytes(txn.Topic) },
 		TrustsClock:     c.configs.trustsClock,
-		Recovering:      recovering(c),
+		Recovering:      c.recovering(),
 		Settings: txn.Settings{
 			MaxTimeout: ms("transaction.max.timeout.ms"), Expiration: ms("transactional.id.expiration.ms"),
 			ExpireInterval: ms("transaction.remove.expired.transaction.cleanup.interval.ms"),

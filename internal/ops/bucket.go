@@ -17,12 +17,12 @@ type Bucket struct{ remote.Status }
 var ErrNoBucket = errors.New("the cluster has no bucket, or you may not describe the cluster: start all nodes with --remote-url")
 
 // DescribeBucket asks the cluster about its bucket.
-func DescribeBucket(ctx context.Context, s *Cluster) (*Bucket, error) {
+func (s *Cluster) DescribeBucket(ctx context.Context) (*Bucket, error) {
 	return describeTagged[Bucket](ctx, s, remote.Tag, nil, ErrNoBucket)
 }
 
 // Order has the cluster begin or delete a backup, or restore a topic.
-func Order(ctx context.Context, s *Cluster, o remote.Order) error {
+func (s *Cluster) Order(ctx context.Context, o remote.Order) error {
 	result, err := orderTagged[remote.Result](ctx, s, remote.Tag, o, ErrNoBucket)
 	if err == nil && result.Error != "" {
 		err = errors.New(result.Error)

@@ -59,7 +59,7 @@ func judgeClaim(j *judge, c metadata.Claim) {
 
 // AbandonDisk gives up the old data directory of a node that has a Claim. The caller checks that it
 // has: Kafka and earlier releases take the request for the removal of the node.
-func AbandonDisk(ctx context.Context, s *Cluster, node int32) error {
+func (s *Cluster) AbandonDisk(ctx context.Context, node int32) error {
 	req := kmsg.NewPtrUnregisterBrokerRequest()
 	req.BrokerID = node
 	req.UnknownTags.Set(metadata.AbandonTag, nil)

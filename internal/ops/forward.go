@@ -19,7 +19,7 @@ func (q *Newest) decoded(r *kgo.Record) *kgo.Record {
 }
 
 // advance returns the next records of a partition that is read forwards, and moves t behind them.
-func advance(ctx context.Context, s *Cluster, topic string, id kadm.TopicID, t *tail) ([]*kgo.Record, error) {
+func (s *Cluster) advance(ctx context.Context, topic string, id kadm.TopicID, t *tail) ([]*kgo.Record, error) {
 	records, next, err := s.fetch(ctx, topic, id, t, t.start)
 	if err != nil {
 		return nil, err
@@ -31,10 +31,10 @@ func advance(ctx context.Context, s *Cluster, topic string, id kadm.TopicID, t *
 	return slices.DeleteFunc(records, func(r *kgo.Record) bool { return r.Offset >= t.next }), nil
 }
 
-// forward is Cluster.window for the oldest records. It negates their times, so that the same order
+// forward is window for the oldest records. It negates their times, so that the same order
 // puts them first.
-func forward(s *Cluster, ctx context.Context, q Newest, id kadm.TopicID, t *tail) (found []Clipped, searched, size int64, err error) {
-	records, err := advance(ctx, s, q.Topic, id, t)
+func (s *Cluster) forward(ctx context.Context, q Newest, id kadm.TopicID, t *tail) (found []Clipped, searched, size int64, err error) {
+	records, err := s.advance(ctx, q.Topic, id, t)
 	for _, r := range records {
 		if t.kept == q.Most {
 			t.start = r.Offset
@@ -53,7 +53,7 @@ func forward(s *Cluster, ctx context.Context, q Newest, id kadm.TopicID, t *tail
 
 // Scan calls f with the matches of all pages of q, whole, by partition and offset. It ignores the
 // limits of q, and fails at once if a partition can't be read.
-func Scan(ctx context.Context, s *Cluster, q Newest, f func(*kgo.Record) error) error {
+func (s *Cluster) Scan(ctx context.Context, q Newest, f func(*kgo.Record) error) error {
 	id, tails, unread, err := s.tails(ctx, q)
 	if err != nil {
 		return err
@@ -63,7 +63,7 @@ func Scan(ctx context.Context, s *Cluster, q Newest, f func(*kgo.Record) error) 
 	}
 	for _, t := range tails {
 		for t.start < t.next {
-			records, err := advance(ctx, s, q.Topic, id, t)
+			records, err := s.advance(ctx, q.Topic, id, t)
 			if err != nil {
 				return err
 			}

@@ -162,16 +162,16 @@ func sortBy[T any](rows []T, key func(T) string) {
 
 // describer describes those of the named groups that are of one type, and returns the names of the
 // others. Its error names the groups that are in neither list.
-type describer func(ctx context.Context, s *Cluster, names []string) (found []GroupDetail, others []string, err error)
+type describer func(ctx context.Context, names []string) (found []GroupDetail, others []string, err error)
 
 // DescribeGroups describes groups of any type, in order of name. The error names the groups that
 // can't be described; the others are returned with it.
 func (s *Cluster) DescribeGroups(ctx context.Context, names []string) ([]GroupDetail, error) {
 	out := []GroupDetail{}
 	var errs []error
-	for _, describe := range []describer{describeConsumers, describeClassic, describeShares, describeStreams} {
+	for _, describe := range []describer{s.describeConsumers, s.describeClassic, s.describeShares, s.describeStreams} {
 		if len(names) > 0 {
-			found, others, err := describe(ctx, s, names)
+			found, others, err := describe(ctx, names)
 			out, names, errs = append(out, found...), others, append(errs, err)
 		}
 	}
@@ -183,7 +183,7 @@ func (s *Cluster) DescribeGroups(ctx context.Context, names []string) ([]GroupDe
 }
 
 // describeClassic is the describer of classic groups.
-func describeClassic(ctx context.Context, s *Cluster, names []string) (found []GroupDetail, others []string, _ error) {
+func (s *Cluster) describeClassic(ctx context.Context, names []string) (found []GroupDetail, others []string, _ error) {
 	lags, err := s.Admin.Lag(ctx, names...)
 	if err != nil {
 		return nil, nil, err
@@ -203,7 +203,7 @@ func describeClassic(ctx context.Context, s *Cluster, names []string) (found []G
 }
 
 // describeConsumers is the describer of groups that use the consumer protocol (KIP-848).
-func describeConsumers(ctx context.Context, s *Cluster, names []string) (found []GroupDetail, others []string, _ error) {
+func (s *Cluster) describeConsumers(ctx context.Context, names []string) (found []GroupDetail, others []string, _ error) {
 	described, err := s.Admin.DescribeConsumerGroups(ctx, names...)
 	if err != nil { // A broker that does not know the protocol has no such groups.
 		return nil, names, nil
@@ -220,12 +220,12 @@ func describeConsumers(ctx context.Context, s *Cluster, names []string) (found [
 			consumers = append(consumers, g)
 		}
 	}
-	found, err = withLags(ctx, s, consumers)
+	found, err = s.withLags(ctx, consumers)
 	return found, others, errors.Join(append(errs, err)...)
 }
 
 // withLags describes groups of the consumer protocol, with their committed offsets and their lag.
-func withLags(ctx context.Context, s *Cluster, groups []kadm.DescribedConsumerGroup) (out []GroupDetail, err error) {
+func (s *Cluster) withLags(ctx context.Context, groups []kadm.DescribedConsumerGroup) (out []GroupDetail, err error) {
 	if len(groups) == 0 {
 		return nil, nil
 	}
@@ -250,7 +250,7 @@ func withLags(ctx context.Context, s *Cluster, groups []kadm.DescribedConsumerGr
 		}
 		if errors.As(err, new(*kadm.ShardErrors)) { // as in a classic group, the other partitions count
 			var v Survey
-			v, err = survey(ctx, s, topics...)
+			v, err = s.survey(ctx, topics...)
 			starts, ends = v.Starts, v.Ends
 		}
 		if err != nil {
@@ -375,7 +375,7 @@ func (s *Cluster) Readers(ctx context.Context, t Topic) ([]Reader, error) {
 	if err != nil {
 		s.Note(groupsMissing)
 	}
-	v, unread, err := SurveyTopic(ctx, s, t.Name, nil)
+	v, unread, err := s.SurveyTopic(ctx, t.Name, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -392,7 +392,7 @@ func (s *Cluster) Readers(ctx context.Context, t Topic) ([]Reader, error) {
 	states := map[string]string{}
 	out := []Reader{}
 	for chunk := range slices.Chunk(groups, readersAtOnce) {
-		out = append(out, shareReaders(ctx, s, chunk, t.Name, asked.Partitions)...)
+		out = append(out, s.shareReaders(ctx, chunk, t.Name, asked.Partitions)...)
 		req := kmsg.NewPtrOffsetFetchRequest()
 		for _, g := range chunk {
 			states[g.Group] = g.State

@@ -29,7 +29,7 @@ type OpenTransaction struct {
 }
 
 // OpenProducers returns the transactions that are open in some partitions of a topic.
-func OpenProducers(ctx context.Context, s *Cluster, topic string, partitions []int32) (out []OpenTransaction, err error) {
+func (s *Cluster) OpenProducers(ctx context.Context, topic string, partitions []int32) (out []OpenTransaction, err error) {
 	req := kmsg.NewPtrDescribeProducersRequest()
 	req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: topic, Partitions: partitions}}
 	var errs []error
@@ -58,24 +58,24 @@ func OpenProducers(ctx context.Context, s *Cluster, topic string, partitions []i
 // Hanging returns the transactions that are open before and after the coordinators are asked, and
 // that these do not know. A live transaction may begin or end while they are asked. Its age does
 // not tell it apart, because producers choose the times of their records.
-func Hanging(ctx context.Context, s *Cluster, topics []string, longer time.Duration) ([]OpenTransaction, error) {
-	found, err := OpenTransactions(ctx, s, topics)
+func (s *Cluster) Hanging(ctx context.Context, topics []string, longer time.Duration) ([]OpenTransaction, error) {
+	found, err := s.OpenTransactions(ctx, topics)
 	if err != nil {
 		return nil, err
 	}
-	if found, err = unknownOf(ctx, s, found, longer); err != nil || len(found) == 0 {
+	if found, err = s.unknownOf(ctx, found, longer); err != nil || len(found) == 0 {
 		return found, err
 	}
 	// No node lists the ids of a partition that has no leader, or that changes its leader
 	// meanwhile. So the coordinators are asked again, between two checks of the leaders.
-	before, err := coordinatorEpochs(ctx, s)
+	before, err := s.coordinatorEpochs(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if found, err = unknownOf(ctx, s, found, longer); err != nil {
+	if found, err = s.unknownOf(ctx, found, longer); err != nil {
 		return nil, err
 	}
-	after, err := coordinatorEpochs(ctx, s)
+	after, err := s.coordinatorEpochs(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +87,7 @@ func Hanging(ctx context.Context, s *Cluster, topics []string, longer time.Durat
 
 // coordinatorEpochs returns the leader epochs of transactionTopic by partition. It returns an error
 // if a partition has no leader.
-func coordinatorEpochs(ctx context.Context, s *Cluster) (map[int32]int32, error) {
+func (s *Cluster) coordinatorEpochs(ctx context.Context) (map[int32]int32, error) {
 	ends, err := s.Admin.ListEndOffsets(ctx, transactionTopic)
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
 		s.Note("you may not describe " + transactionTopic + ": a live transaction is listed too if its coordinator is down")
@@ -111,7 +111,7 @@ func coordinatorEpochs(ctx context.Context, s *Cluster) (map[int32]int32, error)
 
 // unknownOf returns those of some transactions that are old enough, that no node lists, and that
 // are still open afterwards.
-func unknownOf(ctx context.Context, s *Cluster, found []OpenTransaction, longer time.Duration) ([]OpenTransaction, error) {
+func (s *Cluster) unknownOf(ctx context.Context, found []OpenTransaction, longer time.Duration) ([]OpenTransaction, error) {
 	req := kmsg.NewPtrListTransactionsRequest()
 	req.DurationFilterMillis = -1
 	known, err := s.Transactions(ctx, req)
@@ -127,7 +127,7 @@ func unknownOf(ctx context.Context, s *Cluster, found []OpenTransaction, longer 
 		if live[p.ProducerID] || time.Since(p.last) < longer {
 			continue
 		}
-		still, err := OpenProducers(ctx, s, p.Topic, []int32{p.Partition})
+		still, err := s.OpenProducers(ctx, p.Topic, []int32{p.Partition})
 		if err != nil {
 			return nil, err
 		}
@@ -140,7 +140,7 @@ func unknownOf(ctx context.Context, s *Cluster, found []OpenTransaction, longer 
 
 // OpenTransactions returns the transactions that are open in some topics, or in all. These include
 // __consumer_offsets, where groups wait for a transaction's offsets, if the user may read it.
-func OpenTransactions(ctx context.Context, s *Cluster, topics []string) (found []OpenTransaction, err error) {
+func (s *Cluster) OpenTransactions(ctx context.Context, topics []string) (found []OpenTransaction, err error) {
 	all, err := s.Admin.ListTopicsWithInternal(ctx, topics...)
 	if err != nil {
 		return nil, err
@@ -153,7 +153,7 @@ func OpenTransactions(ctx context.Context, s *Cluster, topics []string) (found [
 		if t.Err != nil {
 			return nil, fmt.Errorf("topic %s: %w", t.Topic, t.Err)
 		}
-		open, err := OpenProducers(ctx, s, t.Topic, t.Partitions.Numbers())
+		open, err := s.OpenProducers(ctx, t.Topic, t.Partitions.Numbers())
 		if unnamedInternal && errors.Is(err, kerr.TopicAuthorizationFailed) {
 			s.Note(t.Topic + " is left out, because you may not read it")
 			continue

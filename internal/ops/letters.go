@@ -15,14 +15,14 @@ import (
 // errNoLettersStatus stands for the answer of Kafka, or of a node of release 0.4.0.
 var errNoLettersStatus = errors.New("the node does not report on dead letters")
 
-func lettersStatus(ctx context.Context, s *Cluster, q metadata.LettersQuery) (*metadata.LettersStatus, error) {
+func (s *Cluster) lettersStatus(ctx context.Context, q metadata.LettersQuery) (*metadata.LettersStatus, error) {
 	query, _ := json.Marshal(q) // texts can't fail
 	return describeTagged[metadata.LettersStatus](ctx, s, metadata.LettersTag, query, errNoLettersStatus)
 }
 
 // addLetterStatuses adds a status to share groups for each topic whose dead letters can't be
 // written.
-func addLetterStatuses(ctx context.Context, s *Cluster, groups []GroupDetail) {
+func (s *Cluster) addLetterStatuses(ctx context.Context, groups []GroupDetail) {
 	jobs := map[string][]string{}
 	for _, g := range groups {
 		for _, p := range g.Partitions {
@@ -30,7 +30,7 @@ func addLetterStatuses(ctx context.Context, s *Cluster, groups []GroupDetail) {
 		}
 		jobs[g.Group] = slices.Compact(jobs[g.Group])
 	}
-	status, err := lettersStatus(ctx, s, metadata.LettersQuery{Jobs: jobs})
+	status, err := s.lettersStatus(ctx, metadata.LettersQuery{Jobs: jobs})
 	if errors.Is(err, errNoLettersStatus) {
 		return
 	}
@@ -49,7 +49,7 @@ func addLetterStatuses(ctx context.Context, s *Cluster, groups []GroupDetail) {
 
 // letters names the groups whose dead letters no ACL applies to.
 func (a *Audit) letters(ctx context.Context, s *Cluster) error {
-	status, err := lettersStatus(ctx, s, metadata.LettersQuery{Unchecked: true})
+	status, err := s.lettersStatus(ctx, metadata.LettersQuery{Unchecked: true})
 	if errors.Is(err, errNoLettersStatus) {
 		a.Note("Upgrade all nodes, and run the command again.", "a node of an earlier release applies no ACLs to dead letters")
 		return nil

@@ -21,7 +21,7 @@ type Link struct{ metadata.LinkStatus }
 var errNoLinks = errors.New("the cluster tells nothing about links: give the brokers of the Chronik cluster that has the mirrors, and a user who may describe it")
 
 // DescribeLinks describes one link with its partitions or, for an empty name, all without them.
-func DescribeLinks(ctx context.Context, s *Cluster, name string) ([]Link, error) {
+func (s *Cluster) DescribeLinks(ctx context.Context, name string) ([]Link, error) {
 	query, _ := json.Marshal(metadata.LinkQuery{Name: name}) // texts can't fail
 	links, err := describeTagged[[]Link](ctx, s, metadata.LinksTag, query, errNoLinks)
 	if err != nil {
@@ -34,7 +34,7 @@ func DescribeLinks(ctx context.Context, s *Cluster, name string) ([]Link, error)
 }
 
 // ExecuteLinkCommand has the cluster check or execute a command.
-func ExecuteLinkCommand(ctx context.Context, s *Cluster, o metadata.LinkCommand) (*metadata.LinkResult, error) {
+func (s *Cluster) ExecuteLinkCommand(ctx context.Context, o metadata.LinkCommand) (*metadata.LinkResult, error) {
 	result, err := orderTagged[metadata.LinkResult](ctx, s, metadata.LinksTag, o, errNoLinks)
 	if err == nil && result.Error != "" {
 		err = errors.New(result.Error)

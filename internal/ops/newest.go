@@ -103,9 +103,9 @@ func (s *Cluster) Newest(ctx context.Context, q Newest) (*Found, error) {
 	}
 	deadline := time.Now().Add(q.Within)
 	out := &Found{Before: map[int32]int64{}, End: map[int32]int64{}, Unread: unread}
-	step := (*Cluster).window
+	step := s.window
 	if q.Forward {
-		step = forward
+		step = s.forward
 	}
 	for _, t := range tails {
 		out.End[t.partition] = t.next
@@ -132,7 +132,7 @@ func (s *Cluster) Newest(ctx context.Context, q Newest) (*Found, error) {
 		}
 		var mu sync.Mutex
 		err := side(open, func(t *tail) error {
-			found, n, bytes, err := step(s, ctx, q, id, t)
+			found, n, bytes, err := step(ctx, q, id, t)
 			mu.Lock()
 			defer mu.Unlock()
 			out.add(q, found, rest)
@@ -216,13 +216,13 @@ func side(tails []*tail, f func(*tail) error) error {
 
 // tails finds the partitions to look into.
 func (s *Cluster) tails(ctx context.Context, q Newest) (id kadm.TopicID, out []*tail, unread Unread, err error) {
-	v, unread, err := SurveyTopic(ctx, s, q.Topic, q.Partitions)
+	v, unread, err := s.SurveyTopic(ctx, q.Topic, q.Partitions)
 	if err != nil {
 		return id, nil, nil, err
 	}
 	var later map[int32]kadm.ListedOffset
 	if q.Position.kind == atTime {
-		later = askLeaders(ctx, s, v.Topics, max(q.Position.milli, 0))[q.Topic]
+		later = s.askLeaders(ctx, v.Topics, max(q.Position.milli, 0))[q.Topic]
 	}
 	for _, p := range v.Topics[q.Topic].Partitions.Sorted() {
 		at, bounded := q.Before[p.Partition]
@@ -390,7 +390,7 @@ func first(records []*kgo.Record) *kgo.Record {
 
 // Withheld says why consumers with read_committed do not get some of these records of one topic. A
 // record is "aborted", or "pending" while its transaction or an earlier one is open.
-func Withheld(ctx context.Context, s *Cluster, records []*kgo.Record) (map[*kgo.Record]string, error) {
+func (s *Cluster) Withheld(ctx context.Context, records []*kgo.Record) (map[*kgo.Record]string, error) {
 	records = slices.DeleteFunc(slices.Clone(records), func(r *kgo.Record) bool { return !r.Attrs.IsTransactional() })
 	if len(records) == 0 {
 		return nil, nil

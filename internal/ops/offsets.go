@@ -28,8 +28,8 @@ const stopMembers = "the offsets of a group can't be moved while it has members:
 func (s *Cluster) GroupOffsets(ctx context.Context, group string) (_ kadm.OffsetResponses, shared bool, _ error) {
 	all, err := s.Admin.FetchOffsets(ctx, group)
 	if len(all) == 0 && (err == nil || errors.Is(err, kerr.GroupIDNotFound)) {
-		if g, ok := shareGroups(ctx, s, group)[group]; ok && g.ErrorCode == 0 {
-			all, err = shareOffsets(ctx, s, group)
+		if g, ok := s.shareGroups(ctx, group)[group]; ok && g.ErrorCode == 0 {
+			all, err = s.shareOffsets(ctx, group)
 			return all, true, err
 		}
 	}
@@ -152,7 +152,7 @@ func (s *Cluster) Seek(ctx context.Context, g Seeker, rows []Seek) error {
 	commit := s.Admin.CommitOffsets
 	if g.Shared {
 		commit = func(ctx context.Context, group string, to kadm.Offsets) (kadm.OffsetResponses, error) {
-			return setStarts(ctx, s, group, to)
+			return s.setStarts(ctx, group, to)
 		}
 	}
 	all, err := commit(ctx, g.Group, offsets)
@@ -173,7 +173,7 @@ func (s *Cluster) Seek(ctx context.Context, g Seeker, rows []Seek) error {
 
 // PlanSeekTo is PlanSeek for given offsets, of which those of some topics and partitions count, or
 // all. An offset beyond the end of its log is an error.
-func PlanSeekTo(ctx context.Context, s *Cluster, g Seeker, topics []string, partitions []int32, to kadm.Offsets) ([]Seek, error) {
+func (s *Cluster) PlanSeekTo(ctx context.Context, g Seeker, topics []string, partitions []int32, to kadm.Offsets) ([]Seek, error) {
 	for _, topic := range topics {
 		if len(to[topic]) == 0 {
 			return nil, fmt.Errorf("there are no offsets of %s to take", topic)

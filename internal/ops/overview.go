@@ -173,8 +173,8 @@ func (s *Cluster) Overview(ctx context.Context) (*Overview, error) {
 	o.countAbandoned()
 	s.listNodeConfigs(ctx, o)
 	o.agreement.findGaps(ctx, s.Client)
-	o.bucket, _ = DescribeBucket(ctx, s)
-	o.links, _ = DescribeLinks(ctx, s, "")
+	o.bucket, _ = s.DescribeBucket(ctx)
+	o.links, _ = s.DescribeLinks(ctx, "")
 	if err := o.findHidden(ctx, s.Client); err != nil {
 		return nil, err
 	}

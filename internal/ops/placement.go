@@ -58,15 +58,15 @@ type Move struct {
 
 // Moving returns the partitions in set that are moving, or all that are if set is nil.
 func (s *Cluster) Moving(ctx context.Context, set kadm.TopicsSet) ([]Move, error) {
-	return listMoves(ctx, s, kmsg.NewPtrListPartitionReassignmentsRequest(), set)
+	return s.listMoves(ctx, kmsg.NewPtrListPartitionReassignmentsRequest(), set)
 }
 
 // Targets returns the replicas that the partitions in set have once their moves have ended, also
 // behind one address. Kafka and nodes of an earlier release answer for moving partitions only.
-func Targets(ctx context.Context, s *Cluster, set kadm.TopicsSet) (map[record.TopicPartition][]int32, error) {
+func (s *Cluster) Targets(ctx context.Context, set kadm.TopicsSet) (map[record.TopicPartition][]int32, error) {
 	req := kmsg.NewPtrListPartitionReassignmentsRequest()
 	req.UnknownTags.Set(metadata.AllPartitionsTag, nil)
-	moves, err := listMoves(ctx, s, req, set)
+	moves, err := s.listMoves(ctx, req, set)
 	targets := map[record.TopicPartition][]int32{}
 	for _, m := range moves {
 		leaves := func(id int32) bool { return slices.Contains(m.Removing, id) }
@@ -75,7 +75,7 @@ func Targets(ctx context.Context, s *Cluster, set kadm.TopicsSet) (map[record.To
 	return targets, err
 }
 
-func listMoves(ctx context.Context, s *Cluster, req *kmsg.ListPartitionReassignmentsRequest, set kadm.TopicsSet) ([]Move, error) {
+func (s *Cluster) listMoves(ctx context.Context, req *kmsg.ListPartitionReassignmentsRequest, set kadm.TopicsSet) ([]Move, error) {
 	req.TimeoutMillis = int32(s.Timeout / time.Millisecond)
 	for _, t := range set.Sorted() { // a request without topics asks for all
 		r := kmsg.NewListPartitionReassignmentsRequestTopic()

@@ -23,7 +23,7 @@ type shareGroup struct {
 
 // shareGroups returns those of the named groups that are share groups, or whose description is
 // refused. A broker that does not know the request has none.
-func shareGroups(ctx context.Context, s *Cluster, names ...string) map[string]shareGroup {
+func (s *Cluster) shareGroups(ctx context.Context, names ...string) map[string]shareGroup {
 	found := map[string]shareGroup{}
 	for _, shard := range s.Client.RequestSharded(ctx, &kmsg.ShareGroupDescribeRequest{GroupIDs: names}) {
 		if shard.Err != nil {
@@ -39,12 +39,12 @@ func shareGroups(ctx context.Context, s *Cluster, names ...string) map[string]sh
 }
 
 // describeShares is the describer of share groups.
-func describeShares(ctx context.Context, s *Cluster, names []string) (out []GroupDetail, others []string, _ error) {
-	groups := shareGroups(ctx, s, names...)
+func (s *Cluster) describeShares(ctx context.Context, names []string) (out []GroupDetail, others []string, _ error) {
+	groups := s.shareGroups(ctx, names...)
 	if len(groups) == 0 {
 		return nil, names, nil
 	}
-	starts, unanswered := shareStarts(ctx, s, slices.Collect(maps.Keys(groups)))
+	starts, unanswered := s.shareStarts(ctx, slices.Collect(maps.Keys(groups)))
 	topics := kadm.TopicsSet{}
 	for _, g := range starts {
 		for _, t := range g.Topics {
@@ -68,13 +68,13 @@ func describeShares(ctx context.Context, s *Cluster, names []string) (out []Grou
 			out = append(out, g.detail(at.Topics, ends))
 		}
 	}
-	addLetterStatuses(ctx, s, out)
+	s.addLetterStatuses(ctx, out)
 	return out, others, errors.Join(errs...)
 }
 
 // shareStarts asks how far share groups have come. It does without kadm, which drops tagged fields.
 // The error says why groups are missing.
-func shareStarts(ctx context.Context, s *Cluster, names []string) (map[string]kmsg.DescribeShareGroupOffsetsResponseGroup, error) {
+func (s *Cluster) shareStarts(ctx context.Context, names []string) (map[string]kmsg.DescribeShareGroupOffsetsResponseGroup, error) {
 	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 	for _, name := range names {
 		req.Groups = append(req.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: name})
@@ -133,7 +133,7 @@ func (g shareGroup) detail(topics []kmsg.DescribeShareGroupOffsetsResponseGroupT
 }
 
 // shareOffsets returns the starts of a share group in the form of committed offsets.
-func shareOffsets(ctx context.Context, s *Cluster, group string) (kadm.OffsetResponses, error) {
+func (s *Cluster) shareOffsets(ctx context.Context, group string) (kadm.OffsetResponses, error) {
 	all, err := s.Admin.DescribeShareGroupOffsets(ctx, group)
 	out := kadm.OffsetResponses{}
 	for topic, partitions := range all[group].Offsets {
@@ -145,7 +145,7 @@ func shareOffsets(ctx context.Context, s *Cluster, group string) (kadm.OffsetRes
 }
 
 // setStarts is CommitOffsets for a share group.
-func setStarts(ctx context.Context, s *Cluster, group string, starts kadm.Offsets) (kadm.OffsetResponses, error) {
+func (s *Cluster) setStarts(ctx context.Context, group string, starts kadm.Offsets) (kadm.OffsetResponses, error) {
 	each, err := s.Admin.AlterShareGroupOffsets(ctx, group, starts)
 	if errors.Is(err, kerr.NonEmptyGroup) {
 		return nil, fmt.Errorf("%w\n%s", err, stopMembers)
@@ -156,7 +156,7 @@ func setStarts(ctx context.Context, s *Cluster, group string, starts kadm.Offset
 }
 
 // shareReaders returns those of the share groups that have a start in a topic.
-func shareReaders(ctx context.Context, s *Cluster, groups []Group, topic string, partitions []int32) (out []Reader) {
+func (s *Cluster) shareReaders(ctx context.Context, groups []Group, topic string, partitions []int32) (out []Reader) {
 	req, states := kmsg.NewPtrDescribeShareGroupOffsetsRequest(), map[string]string{}
 	for _, g := range groups {
 		if g.Type == ShareGroup {

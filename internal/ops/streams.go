@@ -38,12 +38,12 @@ type streamsGroup struct {
 }
 
 // describeStreams is the describer of streams groups.
-func describeStreams(ctx context.Context, s *Cluster, names []string) (_ []GroupDetail, others []string, _ error) {
+func (s *Cluster) describeStreams(ctx context.Context, names []string) (_ []GroupDetail, others []string, _ error) {
 	groups := map[string]streamsGroup{}
 	var readers []kadm.DescribedConsumerGroup
 	var errs []error
 	for _, at := range s.Admin.FindGroupCoordinators(ctx, names...).Sorted() {
-		switch g, err := askStreams(ctx, s, at); {
+		switch g, err := s.askStreams(ctx, at); {
 		case errors.Is(err, kerr.GroupIDNotFound) || errors.Is(err, kerr.UnsupportedVersion):
 			others = append(others, at.Name)
 		case err != nil:
@@ -52,7 +52,7 @@ func describeStreams(ctx context.Context, s *Cluster, names []string) (_ []Group
 			groups[g.Group], readers = g, append(readers, g.asConsumers(at.NodeID))
 		}
 	}
-	found, err := withLags(ctx, s, readers)
+	found, err := s.withLags(ctx, readers)
 	for i, d := range found {
 		found[i] = groups[d.Group].detail(d)
 	}
@@ -60,7 +60,7 @@ func describeStreams(ctx context.Context, s *Cluster, names []string) (_ []Group
 }
 
 // askStreams asks a group's coordinator, which franz-go does not find by itself for this request.
-func askStreams(ctx context.Context, s *Cluster, at kadm.FindCoordinatorResponse) (g streamsGroup, err error) {
+func (s *Cluster) askStreams(ctx context.Context, at kadm.FindCoordinatorResponse) (g streamsGroup, err error) {
 	if at.Err != nil {
 		return g, at.Err
 	}

@@ -37,11 +37,11 @@ type Survey struct {
 }
 
 // survey asks once.
-func survey(ctx context.Context, s *Cluster, names ...string) (v Survey, err error) {
+func (s *Cluster) survey(ctx context.Context, names ...string) (v Survey, err error) {
 	if v.Topics, err = s.Admin.ListTopicsWithInternal(ctx, names...); err == nil {
 		var both sync.WaitGroup
-		both.Go(func() { v.Starts = askLeaders(ctx, s, v.Topics, earliest) })
-		v.Ends = askLeaders(ctx, s, v.Topics, latest)
+		both.Go(func() { v.Starts = s.askLeaders(ctx, v.Topics, earliest) })
+		v.Ends = s.askLeaders(ctx, v.Topics, latest)
 		both.Wait()
 	}
 	return v, err
@@ -49,11 +49,11 @@ func survey(ctx context.Context, s *Cluster, names ...string) (v Survey, err err
 
 // SurveyTopic looks up the offsets of a topic. It waits a moment for some partitions, or for all,
 // and returns those of them that can't be read.
-func SurveyTopic(ctx context.Context, s *Cluster, name string, partitions []int32) (v Survey, unread Unread, err error) {
+func (s *Cluster) SurveyTopic(ctx context.Context, name string, partitions []int32) (v Survey, unread Unread, err error) {
 	const pause = 100 * time.Millisecond
 	for began, tries := time.Now(), 1; ; tries++ {
 		last := time.Since(began) >= electionWait && tries >= 5 // this process may have been paused
-		if v, err = survey(ctx, s, name); cmp.Or(err, v.Topics[name].Err) != nil {
+		if v, err = s.survey(ctx, name); cmp.Or(err, v.Topics[name].Err) != nil {
 			return v, nil, fmt.Errorf("topic %s: %w", name, cmp.Or(err, v.Topics[name].Err))
 		}
 		unread = Unread{}
@@ -108,7 +108,7 @@ func (u Unread) Err() error {
 }
 
 // askLeaders looks up the first offset at or after a time, in milliseconds, in all partitions.
-func askLeaders(ctx context.Context, s *Cluster, topics kadm.TopicDetails, milli int64) kadm.ListedOffsets {
+func (s *Cluster) askLeaders(ctx context.Context, topics kadm.TopicDetails, milli int64) kadm.ListedOffsets {
 	ctx, cancel := context.WithTimeout(ctx, leaderTime)
 	defer cancel()
 	out, requests := kadm.ListedOffsets{}, map[int32]*kmsg.ListOffsetsRequest{}
@@ -162,7 +162,7 @@ type Marks struct {
 }
 
 // MarksOf returns the marks of some topics, as far as the cluster tells the user.
-func MarksOf(ctx context.Context, s *Cluster, names ...string) map[string]Marks {
+func (s *Cluster) MarksOf(ctx context.Context, names ...string) map[string]Marks {
 	out := map[string]Marks{}
 	if len(names) == 0 {
 		return out

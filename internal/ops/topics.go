@@ -122,7 +122,7 @@ func (s *Cluster) Totals(ctx context.Context, names []string) map[string]Totals 
 	var v Survey
 	var sizes map[record.TopicPartition]int64
 	var all sync.WaitGroup
-	all.Go(func() { v, _ = survey(ctx, s, names...) })
+	all.Go(func() { v, _ = s.survey(ctx, names...) })
 	all.Go(func() {
 		if topics, err := s.Admin.ListTopicsWithInternal(ctx, names...); err == nil {
 			sizes = s.sizes(ctx, topics)

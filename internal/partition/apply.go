@@ -77,7 +77,7 @@ func (p *Partition) applyEntry(e *raftpb.Entry) (bytes int, err error) {
 		case commandMirror:
 			return 0, p.mirror.apply(e)
 		case commandAdopt:
-			return 0, adoptFetched(p, e, c.arg)
+			return 0, p.adoptFetched(e, c.arg)
 		}
 		p.commitState(e, nil, &c)
 		if c.kind == commandLogStart {

@@ -6,17 +6,15 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// cacher is a partition's multiraft.Cacher: it obeys write.caching.
-type cacher struct{ p *Partition }
-
-// SyncWithin implements multiraft.Cacher. Only plain and idempotent batches of users' topics may be
-// cached. A transaction's coordinator decides before the partitions have their markers. So if a
-// transaction's records could be lost, a committed transaction could be lost in part.
-func (c cacher) SyncWithin(data []byte) time.Duration {
-	if c.p.internal || isCommand(data) {
+// SyncWithin implements multiraft.Cacher for write.caching. Only plain and idempotent batches of
+// users' topics may be cached. A transaction's coordinator decides before the partitions have their
+// markers. So if a transaction's records could be lost, a committed transaction could be lost in
+// part.
+func (p *Partition) SyncWithin(data []byte) time.Duration {
+	if p.internal || isCommand(data) {
 		return 0
 	}
-	within := c.p.m.topicConfig(c.p.topic).SyncWithin
+	within := p.m.topicConfig(p.topic).SyncWithin
 	for within > 0 && len(data) > 0 {
 		h, err := record.ParseHeader(data)
 		if err != nil || h.IsTransactional() || h.IsControl() || h.Size() < record.BatchOverhead || h.Size() > len(data) {
@@ -28,13 +26,13 @@ func (c cacher) SyncWithin(data []byte) time.Duration {
 }
 
 // UncleanElections implements multiraft.Cacher.
-func (c cacher) UncleanElections() bool { return c.p.m.topicConfig(c.p.topic).UncleanElections }
+func (p *Partition) UncleanElections() bool { return p.m.topicConfig(p.topic).UncleanElections }
 
 // MayHaveLost is the message of the line that a leader logs if it may lack acknowledged records.
 const MayHaveLost = "replicas have crashed with cached records (write.caching). If their machines lost power, " +
 	"acknowledged records from this offset on may be lost, and new records take their offsets"
 
 // MayHaveLost implements multiraft.Cacher. No replica knows where the lost records ended.
-func (c cacher) MayHaveLost(term uint64) {
-	c.p.logger.Warn(MayHaveLost, "offset", c.p.hw.Load(), "term", term)
+func (p *Partition) MayHaveLost(term uint64) {
+	p.logger.Warn(MayHaveLost, "offset", p.hw.Load(), "term", term)
 }

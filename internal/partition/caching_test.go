@@ -40,8 +40,8 @@ func TestOnlyPlainRecordsOfTopicsWithWriteCachingAreCached(t *testing.T) {
 	} {
 		p := &Partition{m: &Manager{cfg: ManagerConfig{Configs: func(string) TopicConfig { return NewTopicConfig(test.set, config.Layers{}) }}}}
 		p.internal = test.internal
-		if got := (cacher{p}).SyncWithin(test.data); got != test.want || (cacher{p}).UncleanElections() {
-			t.Errorf("%s: synced within %v, want %v; unclean elections: %v", test.name, got, test.want, cacher{p}.UncleanElections())
+		if got := p.SyncWithin(test.data); got != test.want || p.UncleanElections() {
+			t.Errorf("%s: synced within %v, want %v; unclean elections: %v", test.name, got, test.want, p.UncleanElections())
 		}
 	}
 }

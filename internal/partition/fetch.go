@@ -87,7 +87,7 @@ type abortsVersion struct {
 	cleaned  int64        // it rises between the removal of aborted records and that of their marker
 }
 
-func abortsVersionOf(p *Partition, l *segment.Log) abortsVersion {
+func (p *Partition) abortsVersionOf(l *segment.Log) abortsVersion {
 	return abortsVersion{l, l.State().Repairs, p.prover.Cleaned.ByAll()}
 }
 
@@ -131,7 +131,7 @@ func (p *Partition) fetch(req FetchRequest) (FetchResult, error) {
 	}
 	var before abortsVersion
 	if req.Committed {
-		_ = p.store.With(func(l *segment.Log) error { before = abortsVersionOf(p, l); return nil })
+		_ = p.store.With(func(l *segment.Log) error { before = p.abortsVersionOf(l); return nil })
 	}
 	var span *segment.Span
 	if req.Span {
@@ -141,7 +141,7 @@ func (p *Partition) fetch(req FetchRequest) (FetchResult, error) {
 	if err == nil && req.Committed && next > req.Offset && p.lastAbort.Load() > req.Offset {
 		err = p.store.With(func(l *segment.Log) (err error) {
 			res.Aborted, err = l.Aborted(req.Offset, next)
-			if abortsVersionOf(p, l) != before {
+			if p.abortsVersionOf(l) != before {
 				return errCopied
 			}
 			return err

@@ -267,7 +267,7 @@ func (m *Manager) start(p *Partition, part *metadata.Partition, firstTerm uint64
 	}
 	r, err := m.cfg.Host.Register(Registration{
 		Topic: p.topic, Partition: p.index, Group: p.raftGroup, Replica: p.self, Log: p.logID, Members: MembersFor(part, p.self), SM: p,
-		Cacher: cacher{p}, Campaign: part.Target()[0].ID == p.self, Unfit: p.health.Unfit(),
+		Cacher: p, Campaign: part.Target()[0].ID == p.self, Unfit: p.health.Unfit(),
 	})
 	if err != nil {
 		return errJoin(err, p.Close())
@@ -280,7 +280,7 @@ func (m *Manager) start(p *Partition, part *metadata.Partition, firstTerm uint64
 	if p.upkeep.dirty.Load() { // a flush without a replica does nothing, and is not asked for again
 		m.enqueue(p, taskFlush)
 	}
-	queueForSeals(p)
+	p.queueForSeals()
 	return nil
 }
 

@@ -43,7 +43,7 @@ func (p *Partition) ListOffset(ctx context.Context, timestamp int64, currentLead
 	case timestamp < TimestampMax:
 		return -1, -1, -1, fmt.Errorf("%w: %d", ErrUnsupportedTimestamp, timestamp)
 	}
-	if err := sealForTime(ctx, p, timestamp); err != nil {
+	if err := p.sealForTime(ctx, timestamp); err != nil {
 		return -1, -1, -1, err
 	}
 	if timestamp != TimestampMax {

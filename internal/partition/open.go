@@ -29,7 +29,7 @@ func (p *Partition) open(cp *wal.Checkpoint, logKnown bool) error {
 	case !logKnown:
 		m, err = p.firstManifest(cp, numbers)
 	case len(cp.Local) == 0:
-		m, err = upgradeFiles(p, &st, isNew, numbers)
+		m, err = p.upgradeFiles(&st, isNew, numbers)
 	default:
 		if m, err = manifest.Decode(cp.Local); err != nil {
 			err = p.unusable(st.end, err.Error())

@@ -44,7 +44,7 @@ func (r Reach) Compare(o Reach) int {
 }
 
 // ReachOf returns the Reach of a replica whose log is at a position.
-func ReachOf(p *Partition, s multiraft.Survivor, at multiraft.Position) (Reach, error) {
+func (p *Partition) ReachOf(s multiraft.Survivor, at multiraft.Position) (Reach, error) {
 	last, err := s.LastUnapplied(func(e raftpb.Entry) bool { return len(Batches(e)) > 0 })
 	if err != nil {
 		return Reach{}, err
@@ -71,7 +71,7 @@ func ReachOf(p *Partition, s multiraft.Survivor, at multiraft.Position) (Reach, 
 //
 // A catch-up that has not ended leaves records in the segments that no entry has. They are
 // committed. So they become a part of the state, and entries that contradict them are dropped.
-func TakeOver(p *Partition, s multiraft.Survivor, term uint64) error {
+func (p *Partition) TakeOver(s multiraft.Survivor, term uint64) error {
 	g := p.store.Acquire()
 	defer p.store.Release()
 	if g == nil {
@@ -107,7 +107,7 @@ func contradicts(g *store.Generation, e raftpb.Entry, end int64) bool {
 
 // adoptFetched adds the batches of the segments up to an offset to the applied state, for
 // commandAdopt in the entry e.
-func adoptFetched(p *Partition, e *raftpb.Entry, end int64) error {
+func (p *Partition) adoptFetched(e *raftpb.Entry, end int64) error {
 	var headers []record.Header
 	p.entryMarkers = p.entryMarkers[:0]
 	note := func(h record.Header, batch []byte) error {
@@ -165,7 +165,7 @@ func Bounds(cp wal.Checkpoint, entries []raftpb.Entry) (start, end int64, err er
 
 // LastEnded returns the number of a producer's last transaction that has ended in a partition, 0 if
 // there is none.
-func LastEnded(p *Partition, producer int64) int64 {
+func (p *Partition) LastEnded(producer int64) int64 {
 	_, ended := p.transactionOf(&record.Header{ProducerID: producer})
 	return ended
 }

@@ -15,7 +15,7 @@ import (
 // upgradeFiles returns the manifest for a checkpoint of an earlier release, which has none. An
 // ordinary flush stores it later, so a start waits for no sync. Each partition is upgraded by
 // itself, and again at every start until then.
-func upgradeFiles(p *Partition, st *state, isNew bool, numbers []uint64) (*manifest.Manifest, error) {
+func (p *Partition) upgradeFiles(st *state, isNew bool, numbers []uint64) (*manifest.Manifest, error) {
 	c := upgrade.Checkpoint{New: isNew, Writer: st.replica, Generation: st.generation, Index: st.index, Start: st.start, End: st.end}
 	number, copied, err := upgrade.Generation(c, p.self, numbers)
 	if err != nil {
@@ -53,7 +53,7 @@ type sealQueue struct {
 func (q *sealQueue) ready() bool { return len(q.waiting) > 0 && !q.running }
 
 // queueForSeals adds a partition to the queue, unless its upgrade is complete.
-func queueForSeals(p *Partition) {
+func (p *Partition) queueForSeals() {
 	pending := false
 	_ = p.store.With(func(l *segment.Log) error {
 		pending = segment.Sealer{Log: l}.Pending()
@@ -81,7 +81,7 @@ func (q *sealQueue) step() {
 		p.upkeep.saveDurably() // the side files wait for that
 	} else if err != nil && !errors.Is(err, multiraft.ErrStopped) {
 		p.logger.Error("reading a segment of an earlier release; trying again", "error", err)
-		p.m.later(sealRetry, func() { queueForSeals(p) })
+		p.m.later(sealRetry, p.queueForSeals)
 	}
 	if err == nil && busy && !sealed {
 		p.m.later(sealPause, func() {
@@ -103,7 +103,7 @@ func (q *sealQueue) step() {
 
 // sealForTime builds the seals that a lookup by time needs, as long as ctx allows. The lookup
 // itself reports any failure.
-func sealForTime(ctx context.Context, p *Partition, timestamp int64) error {
+func (p *Partition) sealForTime(ctx context.Context, timestamp int64) error {
 	for {
 		busy := false
 		err := p.store.With(func(l *segment.Log) (err error) {

@@ -129,7 +129,7 @@ func (s *Service) reportLog(ctx context.Context, r localReplica, out *reply) err
 	if err != nil {
 		return err
 	}
-	out.Reach, err = partition.ReachOf(r.p, r.survivor, out.Position)
+	out.Reach, err = r.p.ReachOf(r.survivor, out.Position)
 	if r.meta.Recovery.Stage != metadata.Choosing {
 		// The replica still gets messages, so its log may have changed under the read.
 		return nil
@@ -169,7 +169,7 @@ func (r localReplica) takeOver(ctx context.Context, out *reply) error {
 	}
 	term := r.meta.Recovery.Term
 	if r.p.Leading() <= term {
-		if err := partition.TakeOver(r.p, r.survivor, term); err != nil {
+		if err := r.p.TakeOver(r.survivor, term); err != nil {
 			return err
 		}
 		return errors.New("the replica is applying its log")
@@ -187,7 +187,7 @@ func openTransactions(p *partition.Partition) []txn.Open {
 			Producer:  x.ID,
 			Epoch:     x.Epoch,
 			First:     x.TransactionStart,
-			LastEnded: partition.LastEnded(p, x.ID),
+			LastEnded: p.LastEnded(x.ID),
 		})
 	}
 	return open

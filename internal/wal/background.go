@@ -144,7 +144,7 @@ func (l *Log) prepare() (more bool, err error) {
 		l.noteUnremoved(err)
 		return true, nil
 	}
-	done, reused, err := s.reclaimOne(mostSpares(l))
+	done, reused, err := s.reclaimOne(l.mostSpares())
 	if reused {
 		l.stats.recycled.Add(1)
 	}
@@ -197,8 +197,8 @@ func (l *Log) prepare() (more bool, err error) {
 
 // mostSpares returns how many freed files are kept. The log grows while it waits for the
 // checkpoints of many groups, and then frees several files at once. New ones would need zeros.
-func mostSpares(l *Log) int {
-	if !hasAmpleSpace(l) {
+func (l *Log) mostSpares() int {
+	if !l.hasAmpleSpace() {
 		return 1
 	}
 	return int(l.opt.MaxBytes / l.opt.FileBytes / 2)

@@ -9,7 +9,7 @@ import (
 // replayDurably is replayFiles, and makes the result durable. The kernel may drop the pages that a
 // failed sync has lost at any time until they are written again, also after the replay has read
 // them. If it has done so, the replay is repeated. The files can't change any more by then.
-func replayDurably(l *Log, all []*found, anchor pos) (r *replay, end pos, keep []*found, err error) {
+func (l *Log) replayDurably(all []*found, anchor pos) (r *replay, end pos, keep []*found, err error) {
 	if r, end, keep, err = l.replayFiles(all, anchor); err != nil {
 		return nil, 0, nil, err
 	}

@@ -553,7 +553,7 @@ func (l *Log) askForCheckpoints() {
 	l.wr.extents.grown = l.wr.extents.grown[:0]
 	if l.wr.extents.added >= l.opt.MaxBytes/4 {
 		l.wr.extents.added = 0
-		boundCopies(l)
+		l.boundCopies()
 	}
 }
 

@@ -242,7 +242,7 @@ type leftover struct {
 
 // boundCopies keeps what a start would copy near twice MaxBytes, however many groups have extents.
 // Above that, it asks those for a checkpoint that have at least the mean. The writer calls it.
-func boundCopies(l *Log) {
+func (l *Log) boundCopies() {
 	type share struct {
 		group, last uint64
 		bytes       int64

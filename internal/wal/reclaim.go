@@ -55,7 +55,7 @@ func (l *Log) pressure() pressure {
 		p.most = math.MaxInt64 // otherwise a replica that has stopped, and is not replaced, would keep everything that others write after it
 	case n > l.opt.MaxBytes+l.opt.MaxBytes/2:
 		p.most = min(carryMax, l.opt.MaxBytes/2)
-	case s.list[0].seq <= l.wr.unreadable && hasAmpleSpace(l):
+	case s.list[0].seq <= l.wr.unreadable && l.hasAmpleSpace():
 		p.most, p.patient = min(carryMax, l.opt.MaxBytes/2), true
 	case n > l.opt.MaxBytes-l.opt.FileBytes || len(s.list) > maxFiles:
 		p.most = l.opt.Limits.SmallCarry
@@ -65,7 +65,7 @@ func (l *Log) pressure() pressure {
 
 // hasAmpleSpace says whether the log may copy groups although it is not near its size. The copies
 // can bring it there, and then it copies regardless of space, until it has about twice MaxBytes.
-func hasAmpleSpace(l *Log) bool {
+func (l *Log) hasAmpleSpace() bool {
 	free, err := l.opt.FS.FreeSpace(l.opt.Dir) // it may be unknown, and does not show a quota
 	return (err != nil || free >= uint64(2*l.opt.MaxBytes)) && l.back.spaceErr() == nil
 }

@@ -85,7 +85,7 @@ func (c *Scrubber) Step(max int64) (out Scrubbed, err error) {
 // nearly full disk, where the copies could stop the log, this waits for the scrubber's next pass.
 func (c *Scrubber) noteUnreadable(seq uint32) {
 	l := c.log
-	if !hasAmpleSpace(l) {
+	if !l.hasAmpleSpace() {
 		return
 	}
 	l.mu.Lock()
