@@ -87,7 +87,8 @@ func (q *Quotas) unknown(s *quota.Set) string {
 	return ""
 }
 
-// Observe checks that no node has ever made a part of an alteration.
+// Observe checks that no node has ever made a part of an alteration, and notes when the quotas
+// of each change.
 func (q *Quotas) Observe() {
 	if q == nil {
 		return
@@ -101,6 +102,7 @@ func (q *Quotas) Observe() {
 			continue
 		}
 		q.seen[n.Process] = s
+		q.changed(n.Process, s)
 		for _, t := range q.Entities {
 			if v := s.Of(t.Of); v != (quota.Values{}) && !among(t.asked, v) {
 				q.w.Fail("node %d has %s: no alteration has asked for exactly that", n.ID, describeQuota(t.Of, v))
@@ -128,24 +130,56 @@ func describeQuota(e quota.Entity, v quota.Values) string {
 // saved is how much of a quota clients may save up, in seconds, as docs/quotas.md says.
 const saved = 10
 
-// usage is the clients' use of a process under one quota. It is counted in seconds: the bytes, for
-// example, divided by the rate that the quota allows.
-type usage struct {
+// debt is what clients have used under one quota. It is counted in seconds: the bytes, for example,
+// divided by the rate that the quota allows.
+type debt struct {
 	at      time.Time // by the clock of the node
 	seconds float64   // that the quota has not made up for yet
-	largest float64   // of one request
 	rate    float64   // of the quota at that time
-	conns   map[any]bool
 }
 
 // advance lets the time pass until now, when the quota is rate. A higher quota makes up for a debt
 // sooner; a lower one does not lengthen the wait.
-func (u *usage) advance(now time.Time, rate float64) {
-	u.seconds = max(0, u.seconds-now.Sub(u.at).Seconds())
-	if u.seconds > saved && rate > u.rate {
-		u.seconds = saved + (u.seconds-saved)*u.rate/rate
+func (d *debt) advance(now time.Time, rate float64) {
+	d.seconds = max(0, d.seconds-now.Sub(d.at).Seconds())
+	if d.seconds > saved && rate > d.rate {
+		d.seconds = saved + (d.seconds-saved)*d.rate/rate
 	}
-	u.at, u.rate = now, rate
+	d.at, d.rate = now, rate
+}
+
+func (d *debt) wait() time.Duration {
+	return time.Duration(max(0, d.seconds-saved) * float64(time.Second))
+}
+
+// usage is the clients' use of a process under one quota. A node applies a new rate when it next
+// looks at the debt. That is at the next request that counts, or sooner: a new connection's first
+// write looks before it waits. So the node's debt lies between two.
+type usage struct {
+	least   debt    // with each rate applied as soon as the node has it
+	most    debt    // with each rate applied at the next request that counts
+	largest float64 // of one request, in seconds
+	conns   map[any]bool
+	clients map[Who]bool
+}
+
+// spend adds a use of so many seconds at a time when the quota is rate.
+func (u *usage) spend(now time.Time, rate, seconds float64) {
+	for _, d := range []*debt{&u.least, &u.most} {
+		d.advance(now, rate)
+		d.seconds += seconds
+	}
+}
+
+// changed notes that a process has new quotas.
+func (q *Quotas) changed(p *engine.Process, s *quota.Set) {
+	for key, u := range q.usages {
+		for who := range u.clients { // All that still share the quota have the same rate.
+			if rate, of := limit(s, key.kind, who); key.p == p && of == key.of && rate > 0 && rate != u.least.rate {
+				u.least.advance(p.Clock().Now(), rate)
+			}
+		}
+	}
 }
 
 type usageOf struct {
@@ -186,28 +220,33 @@ func (q *Quotas) Limited(p *engine.Process, k quota.Kind, who Who) bool {
 }
 
 // Spend notes a client's use of a process since a time at which the node may have counted it. It
-// returns how long the client has to wait for more, if that time is now.
+// returns how long the client has to wait for more, at least and at most, if that time is now.
 //
 // A connection is not read while the client has to wait. So each connection may bring one request
 // that the quota does not cover.
-func (q *Quotas) Spend(p *engine.Process, k quota.Kind, who Who, conn any, n float64, since time.Time) time.Duration {
+func (q *Quotas) Spend(p *engine.Process, k quota.Kind, who Who, conn any, n float64, since time.Time) (least, most time.Duration) {
 	rate, of := limit(p.Core.Metadata().Image().Quotas, k, who)
 	if rate == 0 {
-		return 0
+		return 0, 0
 	}
 	u := q.usages[usageOf{p, k, of}]
 	now := p.Clock().Now()
 	if u == nil {
-		u = &usage{at: now, conns: map[any]bool{}}
+		u = &usage{least: debt{at: now}, most: debt{at: now}, conns: map[any]bool{}, clients: map[Who]bool{}}
 		q.usages[usageOf{p, k, of}] = u
 	}
-	u.advance(now, rate)
+	u.clients[who] = true
+	seconds := 0.0
 	if n > 0 {
-		u.seconds, u.largest, u.conns[conn] = u.seconds+max(0, n/rate-now.Sub(since).Seconds()), max(u.largest, n/rate), true
+		seconds = max(0, n/rate-now.Sub(since).Seconds())
+		u.largest = max(u.largest, n/rate)
+		u.conns[conn] = true
 		q.w.Counts["requests under a quota"]++
 	}
-	if most := saved + u.largest*float64(len(u.conns)); u.seconds > most+1e-3 {
-		q.w.Fail("node %d: user %q with client id %q has had %.3f s of %s=%v more than the time since allows, where %.3f s are tolerated", p.Node.ID, who.User, who.Client, u.seconds, k, rate, most)
+	u.spend(now, rate, seconds)
+	if tolerated := saved + u.largest*float64(len(u.conns)); u.least.seconds > tolerated+1e-3 {
+		q.w.Fail("node %d: user %q with client id %q has had %.3f s of %s=%v more than the time since allows, where %.3f s are tolerated",
+			p.Node.ID, who.User, who.Client, u.least.seconds, k, rate, tolerated)
 	}
-	return time.Duration(max(0, u.seconds-saved) * float64(time.Second))
+	return u.least.wait(), u.most.wait()
 }

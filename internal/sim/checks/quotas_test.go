@@ -34,11 +34,29 @@ func TestModelAndNodeAgreeOnADebtWhenTheQuotaChanges(t *testing.T) {
 		now := time.Unix(0, 0)
 		var node quota.Budgets
 		node.Spend(now, quota.FetchRate, quota.Limit{Rate: 100}, 1900)
-		model := usage{at: now, rate: 100, seconds: 19}
+		model := debt{at: now, rate: 100, seconds: 19}
 		now = now.Add(time.Second)
 		model.advance(now, rate)
 		if wait := node.Wait(now, quota.FetchRate, quota.Limit{Rate: rate}); wait.Seconds() != model.seconds-saved {
 			t.Errorf("at %v a second the node waits for %v, the model for %v s", rate, wait, model.seconds-saved)
+		}
+	}
+}
+
+func TestANodeMayApplyAHigherQuotaBeforeTheNextRequest(t *testing.T) {
+	begin := time.Unix(0, 0)
+	raised, next := begin.Add(time.Second), begin.Add(2*time.Second)
+	low, high := quota.Limit{Rate: 100}, quota.Limit{Rate: 400}
+	var model usage
+	model.spend(begin, low.Rate, 19)
+	model.least.advance(raised, high.Rate)
+	model.spend(next, high.Rate, 1)
+	for looked, want := range map[time.Time]time.Duration{raised: model.least.wait(), next: model.most.wait()} {
+		var node quota.Budgets
+		node.Spend(begin, quota.ProduceRate, low, 1900)
+		node.Wait(looked, quota.ProduceRate, high)
+		if wait := node.Spend(next, quota.ProduceRate, high, 400); wait != want {
+			t.Errorf("a node that has looked after %v waits for %v, the model for %v", looked.Sub(begin), wait, want)
 		}
 	}
 }

@@ -30,11 +30,12 @@ type muting struct {
 // throttling is how long quotas should make the client of a request wait, as far as that is known
 // before the answer.
 type throttling struct {
-	produce time.Duration // how long the client has to wait for its produced bytes
-	fetch   time.Duration // the same for the bytes of its earlier fetches
-	mutates bool          // it has a quota for the creation and deletion of partitions
-	begun   time.Time
-	free    bool // no client had a quota any more when the request began
+	// least and most bound how long the client has to wait for its produced bytes.
+	least, most time.Duration
+	fetch       time.Duration // the most for the bytes of its earlier fetches
+	mutates     bool          // it has a quota for the creation and deletion of partitions
+	begun       time.Time
+	free        bool // no client had a quota any more when the request began
 }
 
 func (k *Conn) who() checks.Who { return checks.Who{User: k.user, Client: k.clientID} }
@@ -100,8 +101,8 @@ func (k *Conn) quotaBegun(req kmsg.Request) (b throttling) {
 				n += len(r.Topics[i].Partitions[j].Records)
 			}
 		}
-		b.produce = q.Spend(k.p, quota.ProduceRate, k.who(), k, float64(n), b.begun)
-		k.muted.wait(b.begun, b.produce, b.produce)
+		b.least, b.most = q.Spend(k.p, quota.ProduceRate, k.who(), k, float64(n), b.begun)
+		k.muted.wait(b.begun, b.least, b.most)
 	}
 	return b
 }
@@ -115,8 +116,9 @@ func (k *Conn) quotaFinishing(b *begun) {
 	switch b.a.req.(type) {
 	case *kmsg.FetchRequest:
 		now := k.p.Clock().Now()
-		b.throttling.fetch = q.Spend(k.p, quota.FetchRate, k.who(), k, 0, now)
-		k.muted.wait(now, b.throttling.fetch, b.throttling.fetch)
+		least, most := q.Spend(k.p, quota.FetchRate, k.who(), k, 0, now)
+		b.throttling.fetch = most
+		k.muted.wait(now, least, most)
 	case *kmsg.CreateTopicsRequest, *kmsg.DeleteTopicsRequest:
 		b.throttling.mutates = q.Limited(k.p, quota.MutationRate, k.who())
 	}
@@ -136,7 +138,7 @@ func (k *Conn) checkThrottle(req kmsg.Request, resp kmsg.Response, b *throttling
 	least, most := time.Duration(0), time.Duration(0)
 	switch r := resp.(type) {
 	case *kmsg.ProduceResponse:
-		least, most = b.produce, b.produce
+		least, most = b.least, b.most
 	case *kmsg.FetchResponse:
 		n := 0
 		for i := range r.Topics {
@@ -144,14 +146,14 @@ func (k *Conn) checkThrottle(req kmsg.Request, resp kmsg.Response, b *throttling
 				n += len(r.Topics[i].Partitions[j].RecordBatches)
 			}
 		}
-		least = q.Spend(k.p, quota.FetchRate, k.who(), k, float64(n), now)
-		most = max(least, b.fetch)
-		k.muted.wait(now, least, least)
+		least, most = q.Spend(k.p, quota.FetchRate, k.who(), k, float64(n), now)
+		k.muted.wait(now, least, most)
+		most = max(most, b.fetch)
 	case *kmsg.CreateTopicsResponse, *kmsg.DeleteTopicsResponse:
 		if b.mutates || q.Limited(k.p, quota.MutationRate, k.who()) {
 			most = math.MaxInt64 - ms
 		}
-		_ = q.Spend(k.p, quota.MutationRate, k.who(), k, mutated(resp), b.begun) // the node has counted it at some time since then
+		_, _ = q.Spend(k.p, quota.MutationRate, k.who(), k, mutated(resp), b.begun) // the node has counted it at some time since then
 		k.muted.wait(now, 0, told)
 	}
 	if b.free {
