@@ -72,7 +72,7 @@ fuzz: ## every fuzz target for FUZZTIME, two at a time
 	GO="$(GO)" FUZZTIME=$(FUZZTIME) sh test/fuzz.sh
 
 sim: ## clusters in one thread, SEEDS of them from FROM on
-	$(GO) run ./cmd/chronik sim --from $(FROM) --seeds $(SEEDS)
+	$(GO) run ./cmd/chronik sim --from $(FROM) --seeds $(SEEDS) --require-all-faults
 
 sim-otherprocessor: ## the same seeds on amd64 and arm64 (QEMU): the same traces
 	GO="$(GO)" sh test/sim/otherprocessor.sh

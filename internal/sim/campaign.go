@@ -186,7 +186,7 @@ func (t Total) String() string {
 	fmt.Fprintf(&b, "%d faults:\n%swhat else happened:\n%s", t.Counts.Faults(), faults, rest)
 	b.WriteString(t.probes())
 	for _, m := range t.Missing {
-		fmt.Fprintf(&b, "never happened, though it should have: %s\n", m)
+		fmt.Fprintf(&b, "not drawn: %s\n", m)
 	}
 	fmt.Fprintf(&b, "violations: %d\n", t.Violations)
 	return b.String()

@@ -33,6 +33,7 @@ type simOptions struct {
 	jobs        int
 	worker      bool
 	seedsSaid   bool
+	allFaults   bool
 }
 
 // Command returns the command line of the simulator.
@@ -44,7 +45,7 @@ func Command() *cobra.Command {
 		Long: `sim runs clusters of this build's code on simulated machines: disks lose power, networks lose messages, clocks jump. Each seed
 is one simulated cluster. At its end, sim compares the promises to clients with the replicas' contents.
 
-The exit code is 0 only if no promise was broken, and if the runs included all the faults that they should test.`,
+The exit code is 0 only if no promise was broken. A note says if many seeds have not drawn some kind of fault.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.worker {
@@ -80,6 +81,7 @@ The exit code is 0 only if no promise was broken, and if the runs included all t
 	f.BoolVar(&o.links, "links", false, "copy and promote the topics of a scripted source; each mirror must equal its source, or stop")
 	cmd.MarkFlagsMutuallyExclusive("recover", "power", "links")
 	f.IntVar(&o.cuts, "cuts", 0, "with --power: stop after this many power cuts that followed an acknowledged write; 0 runs all seeds")
+	f.BoolVar(&o.allFaults, "require-all-faults", false, fmt.Sprintf("fail if %d or more seeds (%d with --power) have not drawn every kind of fault and event", enoughSeeds, enoughStorms))
 	f.IntVar(&o.jobs, "jobs", runtime.GOMAXPROCS(0), "the number of seeds to run at a time, each in its own process")
 	f.BoolVar(&o.worker, "worker", false, "run the seeds that standard input names")
 	_ = f.MarkHidden("worker")
@@ -149,6 +151,11 @@ func simMany(o simOptions, out io.Writer) error {
 		},
 	}.Run()
 	fmt.Fprint(out, t)
+	return verdict(o, t, out)
+}
+
+// verdict returns the error with which a campaign ends, or nil.
+func verdict(o simOptions, t Total, out io.Writer) error {
 	switch {
 	case t.Violations > 0:
 		return fmt.Errorf("%d of %d runs broke a promise", t.Violations, t.Runs)
@@ -156,8 +163,10 @@ func simMany(o simOptions, out io.Writer) error {
 		return errors.New("stopped before the first run had ended")
 	case t.Cuts() < o.cuts && !t.Late:
 		return fmt.Errorf("stopped after %d of %d power cuts of the whole cluster", t.Cuts(), o.cuts)
-	case len(t.Missing) > 0:
+	case len(t.Missing) > 0 && o.allFaults:
 		return errors.New("no promise was broken, but the runs did not include all the faults that they should test (see above)")
+	case len(t.Missing) > 0:
+		fmt.Fprintln(out, "note: no promise was broken. These seeds did not draw every kind of fault and event (see above); more seeds test more")
 	}
 	return nil
 }
