@@ -7,14 +7,12 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"maps"
 	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
 
-	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node"
 )
@@ -94,7 +92,11 @@ func (f serverFlags) load(log *slog.Logger) (warnings, notes []string, err error
 	}
 	notes = f.cfg.Fit(machine())
 	if f.check {
-		f.checkCertificates(log)
+		problems, doubts := node.Check(f.cfg, log)
+		for _, p := range problems {
+			f.cfg.Reject(p.Flag, p.Text)
+		}
+		warnings = append(warnings, doubts...)
 	}
 	return warnings, append(notes, f.cfg.Sizes()...), f.cfg.Validate()
 }
@@ -107,23 +109,5 @@ func (f serverFlags) report(warnings, notes []string, stdout, stderr io.Writer) 
 	fmt.Fprintf(stdout, "the configuration is valid: node %d, kafka %s, data %s\n", f.cfg.ID(), f.cfg.Listeners()[0].Addr, f.cfg.DataDir)
 	for _, line := range f.cfg.Given() {
 		fmt.Fprintln(stdout, "  "+line)
-	}
-}
-
-// checkCertificates reads the certificates and the metrics' token as a node does when it starts.
-func (f serverFlags) checkCertificates(log *slog.Logger) {
-	if _, err := certs.ParseRules(f.cfg.CertificateNames); err != nil {
-		f.cfg.Reject("certificate-names", err.Error())
-	}
-	if path := f.cfg.MetricsTokenFile; path != "" {
-		if _, err := config.ReadToken(path); err != nil {
-			f.cfg.Reject("metrics-token-file", err.Error())
-		}
-	}
-	uses := node.CertificateUses(f.cfg)
-	for _, dir := range slices.Sorted(maps.Keys(uses)) {
-		if _, err := certs.Open(dir, uses[dir], log); err != nil {
-			f.cfg.Reject("certs-dir", err.Error())
-		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"regexp"
 	"strings"
 )
 
@@ -58,4 +59,28 @@ func ExpandPaths(n *Node) {
 		full, _ := filepath.Abs(path)
 		n.note("--%s %s means %s, below a directory with the name ~, because %s: give a path without the ~ at its beginning", s.name, path, full, why)
 	}
+}
+
+// shellVariable matches $NAME, ${NAME} and $(COMMAND).
+var shellVariable = regexp.MustCompile(`\$(?:[A-Za-z_]\w*|\{\w[^}]*\}|\(\w[^)]*\))`)
+
+// noteVariables warns of each path that holds a shell's variable. The node takes it as it stands,
+// and may for example keep its data below a directory with the name $HOME.
+func noteVariables(n *Node) {
+	look := func(name, path string) {
+		if v := shellVariable.FindString(path); v != "" { // The rest of a URL may hold a secret.
+			n.note("%s: %s is taken as a part of the path, because only a shell replaces variables: write the path out", name, v)
+		}
+	}
+	for _, s := range settings() {
+		if s.kind == "dir" || s.kind == "file" || s.kind == "url" {
+			look("--"+s.name, s.get(n))
+		}
+	}
+	for _, l := range n.Listeners() {
+		if l.CertsDir != n.CertsDir {
+			look("--kafka-addr", l.CertsDir)
+		}
+	}
+	look(OAuthKeys, n.Kafka[OAuthKeys])
 }

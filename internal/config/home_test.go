@@ -25,3 +25,23 @@ func TestTildeIsTheHomeDirectoryUnlessTheDataIsThere(t *testing.T) {
 		}
 	}
 }
+
+func TestAVariableInAPathGetsAWarning(t *testing.T) {
+	for line, want := range map[string]string{
+		`data-dir = "$HOME/chronik"`:               "--data-dir: $HOME is taken",
+		`audit-log = "/var/${USER}/audit"`:         "--audit-log: ${USER} is taken",
+		`remote-url = "file:///mnt/$(hostname)"`:   "--remote-url: $(hostname) is taken",
+		`kafka-addr = "ssl://h:1?certs=$PWD/mine"`: "--kafka-addr: $PWD is taken",
+		`data-dir = "/mnt/c$/1$"`:                  "",
+		`rack = "$ZONE"`:                           "",
+	} {
+		n, _, _ := load(t, []string{"--config=chronik.toml"}, nil, line)
+		if notes := strings.Join(n.Notes(), "\n"); !strings.Contains(notes, want) || want == "" && notes != "" {
+			t.Errorf("%s: it says %q, want %q", line, notes, want)
+		}
+	}
+	n := loadProperties(t, "log.dirs=${DATA}/kafka")
+	if notes := said(t, n); n.DataDir != "${DATA}/kafka" || !strings.Contains(notes, "--data-dir: ${DATA} is taken") {
+		t.Errorf("with the data in %s it says %q", n.DataDir, notes)
+	}
+}

@@ -201,6 +201,7 @@ func Load(n *Node, fs *pflag.FlagSet, environ []string, readFile func(string) ([
 	}
 	n.adopt(os.Hostname)
 	ExpandPaths(n)
+	noteVariables(n)
 	for _, name := range slices.Sorted(maps.Keys(env)) {
 		warnings = append(warnings, "the environment variable "+name+" is ignored: Chronik has no such setting")
 	}

@@ -26,18 +26,25 @@ import (
 // Stores are the object stores of a node. Each is nil without its setting.
 type Stores struct{ Own, Foreign bucket.Store }
 
-// openStores checks the URLs and finds the keys. It sends no request, because a node starts while
-// its store is away.
-func openStores(r config.Remote) (s Stores, err error) {
-	if r.URL != "" {
-		if s.Own, err = bucket.Open(r.URL); err != nil {
-			return s, fmt.Errorf("--remote-url: %w", err)
-		}
+func (n *Node) readOwnStore() (err error) {
+	n.stores.Own, err = openStore("--remote-url", n.cfg.Remote.URL)
+	return err
+}
+
+func (n *Node) readForeignStore() (err error) {
+	n.stores.Foreign, err = openStore("--restore-from", n.cfg.Remote.RestoreFrom)
+	return err
+}
+
+// openStore checks the URL of a flag, which may be empty, and finds the keys. It sends no request,
+// because a node starts while its store is away.
+func openStore(flag, url string) (bucket.Store, error) {
+	if url == "" {
+		return nil, nil
 	}
-	if r.RestoreFrom != "" {
-		if s.Foreign, err = bucket.Open(r.RestoreFrom); err != nil {
-			return s, fmt.Errorf("--restore-from: %w", err)
-		}
+	s, err := bucket.Open(url)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", flag, err)
 	}
 	return s, nil
 }
@@ -182,7 +189,7 @@ func (c *Core) registerBucket(reg prometheus.Registerer) {
 		metrics{reg: reg}.gauge(name, help, func() float64 {
 			return float64(of(last.get(c.env.Clock, time.Second, func() (st remote.Status) {
 				if t != nil {
-					st = remote.Status{Usage: t.backups.Report().Usage, Backups: t.tier.Sight().Backups, Interval: c.configs.number(config.BackupInterval)}
+					st = remote.Status{Usage: t.backups.Report(remote.Query{}).Usage, Backups: t.tier.Sight().Backups, Interval: c.configs.number(config.BackupInterval)}
 				}
 				return st
 			})))

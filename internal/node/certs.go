@@ -25,8 +25,8 @@ type certificates struct {
 	peers  *transport.Security // nil if the connections between nodes are in plaintext
 }
 
-// CertificateUses returns a node's directories of certificates, and what it needs each for.
-func CertificateUses(cfg *config.Node) map[string]certs.Use {
+// certificateUses returns a node's directories of certificates, and what it needs each for.
+func certificateUses(cfg *config.Node) map[string]certs.Use {
 	uses := map[string]certs.Use{}
 	if cfg.CertsDir != "" {
 		peers := cfg.RaftAddr != "" && cfg.PeerSecurity() != config.PeerTLSOff
@@ -53,22 +53,60 @@ func sameDir(a, b string) bool {
 	return errA == nil && errB == nil && os.SameFile(first, second)
 }
 
-func (n *Node) openCertificates() (err error) {
-	c := &n.certs
-	c.stores = map[string]*certs.Store{}
-	if c.rules, err = certs.ParseRules(n.cfg.CertificateNames); err != nil {
+func (n *Node) readCertificateNames() (err error) {
+	if n.certs.rules, err = certs.ParseRules(n.cfg.CertificateNames); err != nil {
 		return fmt.Errorf("--certificate-names: %w", err)
 	}
-	uses := CertificateUses(n.cfg)
+	return nil
+}
+
+// readCertificates returns the errors of all directories.
+func (n *Node) readCertificates() error {
+	n.certs.stores = map[string]*certs.Store{}
+	uses := certificateUses(n.cfg)
+	var errs []error
 	for _, dir := range slices.Sorted(maps.Keys(uses)) {
-		if c.stores[dir], err = certs.Open(dir, uses[dir], n.log); err != nil {
-			return fmt.Errorf("certificates: %w", err)
+		if s, err := certs.Open(dir, uses[dir], n.log); err != nil {
+			errs = append(errs, fmt.Errorf("certificates: %w", err))
+		} else {
+			n.certs.stores[dir] = s
 		}
 	}
+	return errors.Join(errs...)
+}
+
+// checkOwnCertificate returns an error if other nodes would not take the certificate for that of
+// the node id. Without --raft-addr no other node can join, so any certificate will do.
+func (n *Node) checkOwnCertificate(id int32) error {
+	s := n.certs.stores[n.cfg.CertsDir]
+	if s == nil || n.cfg.PeerSecurity() == config.PeerTLSOff || n.cfg.RaftAddr == "" {
+		return nil
+	}
+	switch named, err := peerNames(n.cfg).Node(s.Current().Leaf()); {
+	case err != nil:
+		return fmt.Errorf("certificates: %w", err)
+	case named != id:
+		return fmt.Errorf("certificates: %s has the certificate of node %d, and this is node %d: each node needs its own --certs-dir", n.cfg.CertsDir, named, id)
+	}
+	return nil
+}
+
+func peerNames(cfg *config.Node) certs.Names {
+	names := certs.Names{}
+	for _, p := range cfg.PeerNames {
+		names[p.Addr] = p.ID
+	}
+	return names
+}
+
+// openCertificates puts the certificates to use, and watches their files.
+func (n *Node) openCertificates() error {
+	if err := n.checkOwnCertificate(n.cfg.ID()); err != nil {
+		return err
+	}
+	c := &n.certs
 	if n.cfg.PeerSecurity() != config.PeerTLSOff {
-		if err := n.securePeers(c.stores[n.cfg.CertsDir]); err != nil {
-			return err
-		}
+		n.securePeers(c.stores[n.cfg.CertsDir])
 	}
 	for dir, s := range c.stores {
 		metrics{n.reg, "certificate", map[string]string{"dir": dir}}.gauge("expiry_timestamp_seconds", "When the node's certificate becomes invalid.",
@@ -114,18 +152,8 @@ func (n *Node) warnOfAddresses() {
 }
 
 // securePeers prepares TLS between nodes.
-func (n *Node) securePeers(s *certs.Store) error {
-	names := certs.Names{}
-	for _, p := range n.cfg.PeerNames {
-		names[p.Addr] = p.ID
-	}
-	switch id, err := names.Node(s.Current().Leaf()); {
-	case n.cfg.RaftAddr == "": // no other node can join, so the certificate need not name this one
-	case err != nil:
-		return fmt.Errorf("certificates: %w", err)
-	case id != n.cfg.ID():
-		return fmt.Errorf("certificates: %s has the certificate of node %d, and this is node %d: each node needs its own --certs-dir", n.cfg.CertsDir, id, n.cfg.ID())
-	}
+func (n *Node) securePeers(s *certs.Store) {
+	names := peerNames(n.cfg)
 	optional := n.cfg.PeerSecurity() == config.PeerTLSOptional
 	n.certs.peers = &transport.Security{
 		Server: s.PeerServer(names, optional), Client: s.PeerClient(names, optional), Optional: optional,
@@ -142,7 +170,6 @@ func (n *Node) securePeers(s *certs.Store) error {
 	metrics{reg: n.reg, subsystem: "peer"}.gauge("unverified_connections",
 		"Open connections between nodes that are not encrypted, or whose other end has shown no valid certificate.",
 		func() float64 { return float64(n.certs.peers.Unverified()) })
-	return nil
 }
 
 // peerListener is the audit log's name for the port for other nodes.

@@ -122,13 +122,9 @@ func Open(o Options) (*Node, error) {
 	if o.Clock == nil {
 		o.Clock = clock.System{}
 	}
-	stores, err := openStores(o.Config.Remote)
-	if err != nil {
-		return nil, err
-	}
 	log, flushLog := loglines.Sum(o.Logger)
 	n := &Node{cfg: o.Config, log: log, flushLog: flushLog, fs: o.FS, clock: o.Clock, tune: o.Tune, cleanerMemory: o.CleanerMemory, reg: prometheus.NewRegistry(),
-		audit: auth.NewAudit(o.Logger, o.Clock), stores: stores,
+		audit:  auth.NewAudit(o.Logger, o.Clock),
 		status: status{ready: make(chan struct{}), failed: make(chan struct{})}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.pageFacts.of = n
@@ -139,7 +135,7 @@ func Open(o Options) (*Node, error) {
 	n.waitingFor("opening the data directory")
 	registerBuild(n.reg)
 	n.reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	for _, open := range []func() error{n.openDir, n.openAudit, n.openCertificates, n.openTokens, n.openLog, n.openPeers, n.openAdmin} {
+	for _, open := range []func() error{n.readInputs, n.openDir, n.openAudit, n.openCertificates, n.openTokens, n.openLog, n.openPeers, n.openAdmin} {
 		if err := open(); err != nil {
 			return nil, errors.Join(err, n.Close(context.Background()))
 		}

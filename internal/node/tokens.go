@@ -8,9 +8,9 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// openTokens prepares the check of the tokens of OAUTHBEARER, if the node knows an identity
-// provider.
-func (n *Node) openTokens() (err error) {
+// readTokenKeys prepares the check of the tokens of OAUTHBEARER, if the node knows an identity
+// provider. It reads keys from a file, and leaves those of a server to openTokens.
+func (n *Node) readTokenKeys() (err error) {
 	if !n.cfg.TakesTokens() {
 		return nil
 	}
@@ -25,6 +25,13 @@ func (n *Node) openTokens() (err error) {
 	if err != nil {
 		return fmt.Errorf("%s: %w", config.OAuthKeys, err)
 	}
-	n.wg.Go(func() { n.tokens.Run(n.ctx) })
+	return nil
+}
+
+// openTokens keeps the identity provider's keys up to date.
+func (n *Node) openTokens() error {
+	if n.tokens != nil {
+		n.wg.Go(func() { n.tokens.Run(n.ctx) })
+	}
 	return nil
 }
