@@ -32,6 +32,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/history"
 	"github.com/chronik-go/chronik/internal/ops"
+	"github.com/chronik-go/chronik/internal/search"
 )
 
 // Node is the node that serves the pages.
@@ -156,6 +157,8 @@ type view struct {
 	Nav string
 	// Live pages are fetched again while they are visible.
 	Live bool
+	// Search has found Data, unless it is nil. Programs get its doubts in a header.
+	Search *search.Search
 }
 
 // page answers a GET request. Errors are shown on a page.
@@ -288,6 +291,7 @@ type entry struct {
 func (c *Console) render(w http.ResponseWriter, r *request, status int, name string, v view) {
 	if wantsJSON(r.Request) {
 		w.Header().Set("Content-Type", "application/json")
+		tellDoubts(w.Header(), v.Search)
 		w.WriteHeader(status)
 		e := json.NewEncoder(w)
 		e.SetIndent("", "  ")

@@ -74,6 +74,7 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t ops.Topic) error {
 	w.Header().Set("Content-Type", map[bool]string{true: "application/x-ndjson", false: "text/html; charset=utf-8"}[lines])
 	w.Header().Set("X-Accel-Buffering", "no")
 	wanted, rows := search.Parse(r.FormValue("find")), c.templates.in(r.zone)["records"]
+	tellDoubts(w.Header(), wanted)
 	if _, err := w.Write([]byte("\n")); err != nil || out.Flush() != nil { // the browser learns at once that it follows the topic
 		return nil
 	}

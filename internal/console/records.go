@@ -89,14 +89,14 @@ func (r row) KeyText() string {
 	if _, kind := preview(r.Key, len(r.Key) >= clipped); kind == "hex" {
 		return hex.EncodeToString(r.Key)
 	}
-	return string(r.Key)
+	return string(withLetters(r.Key, len(r.Key) >= clipped))
 }
 
 // Opened returns the value as the opened row shows it.
 func (r row) Opened() template.HTML {
 	text, kind := whole(r.Value, r.Cut)
 	if kind == "JSON" && len(text) > 4*clipped { // it is mostly indentation
-		text, kind = string(r.Value), "text"
+		text, kind = string(withLetters(r.Value, r.Cut)), "text"
 	} else if r.Cut && kind == "text" && strings.HasPrefix(text, "{") {
 		kind = "JSON"
 	}
@@ -127,7 +127,8 @@ func preview(b []byte, cut bool) (text, kind string) {
 		if b[0] == '{' && json.Compact(&short, b) == nil {
 			b = short.Bytes()
 		}
-		return strings.Join(strings.Fields(string(b[:min(len(b), 400)])), " "), "text"
+		b = withLetters(b, cut)
+		return strings.Join(strings.Fields(strings.ToValidUTF8(string(b[:min(len(b), 400)]), "")), " "), "text"
 	}
 	return hex.EncodeToString(b[:min(len(b), 48)]), "hex"
 }
@@ -272,7 +273,7 @@ func (s selection) forPrograms(r *request, found *ops.Found) (view, error) {
 		}
 		out = append(out, ops.NewRecord(whole))
 	}
-	return view{Data: out}, nil
+	return view{Data: out, Search: s.wanted}, nil
 }
 
 // withheld returns the marks for records of transactions. A page is shown without them if the
@@ -409,10 +410,10 @@ func whole(b []byte, cut bool) (text, kind string) {
 		return "", "null"
 	}
 	if t, ok := ops.Indent(b); ok && !cut {
-		return t, "JSON"
+		return string(withLetters([]byte(t), false)), "JSON"
 	}
 	if _, kind := preview(b, cut); kind == "text" {
-		return strings.ToValidUTF8(string(b), ""), "text"
+		return strings.ToValidUTF8(string(withLetters(b, cut)), ""), "text"
 	}
 	return hex.Dump(b[:min(len(b), 64<<10)]), "bytes"
 }

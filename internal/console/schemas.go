@@ -102,7 +102,7 @@ func subject(r *request) (view, error) {
 		return view{Data: p.Shown}, err
 	}
 	lines := func(v *catalog.Version) []string {
-		text := ops.SchemaText(v)
+		text := string(withLetters([]byte(ops.SchemaText(v)), false))
 		if len(text) > maxShown {
 			r.Note("This is the first megabyte. chronik schema show prints all of it.")
 		}
