@@ -85,7 +85,7 @@ type Retention struct {
 
 // Start returns the offset at which that part of a log begins.
 func (r Retention) Start(l *segment.Log, now time.Time) int64 {
-	return l.RetentionStart(now, segment.Config{RetentionBytes: r.Bytes, RetentionAge: r.Age})
+	return segment.Uploads{Log: l}.RecentStart(now, segment.Config{RetentionBytes: r.Bytes, RetentionAge: r.Age})
 }
 
 // tieredSegment is the largest segment of a tiered topic. A file goes only as a whole.

@@ -10,7 +10,7 @@ import (
 // present one, or the end of a segment. The leader proposes it, and every replica calls SetStart
 // once it is committed. RetentionStart reads no file, so damage does not affect it.
 func (l *Log) RetentionStart(now time.Time, cfg Config) int64 {
-	start, future, until := retentionStart(l, now.UnixMilli(), cfg)
+	start, future, until := retentionStart(l, now.UnixMilli(), cfg, (*segment).time)
 	if future != nil {
 		l.env.Logger.Warn("records with a timestamp in the future keep a segment, and all after it, from being deleted by age",
 			"file", future.log.Path(), "timestamp", time.UnixMilli(until).UTC())
@@ -18,8 +18,18 @@ func (l *Log) RetentionStart(now time.Time, cfg Config) int64 {
 	return start
 }
 
-// retentionStart also returns a segment that stays because of a timestamp in the future, once.
-func retentionStart(l *Log, now int64, cfg Config) (start int64, future *segment, until int64) {
+// RecentStart is RetentionStart for bounds that delete no record, such as local.retention.ms. A
+// segment ages from its last append at the latest, so a timestamp in the future does not hold it.
+func (u Uploads) RecentStart(now time.Time, cfg Config) int64 {
+	start, _, _ := retentionStart(u.Log, now.UnixMilli(), cfg, func(s *segment) int64 {
+		return min(s.time(), s.row.Written)
+	})
+	return start
+}
+
+// retentionStart lets segments age from the time that since gives. It also returns a segment that
+// stays because that time is in the future, once.
+func retentionStart(l *Log, now int64, cfg Config, since func(*segment) int64) (start int64, future *segment, until int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	start, rest := l.head.Start, int64(0)
@@ -28,7 +38,7 @@ func retentionStart(l *Log, now int64, cfg Config) (start int64, future *segment
 	}
 	for _, s := range l.segs {
 		rest -= s.row.End.Pos
-		switch age := now - s.time(); {
+		switch age := now - since(s); {
 		case s.waits() && (cfg.RetentionBytes < 0 || rest < cfg.RetentionBytes):
 			return start, nil, 0 // only its seal has a checked time
 		case s.row.End.Pos == 0 && s.unsealed == nil:

@@ -52,6 +52,16 @@ func TestATimestampInTheFutureHoldsRetentionUpWithOneWarning(t *testing.T) {
 	}
 }
 
+func TestATimestampInTheFutureDoesNotKeepASegmentRecent(t *testing.T) {
+	r := inMemory(pairs).write("a b").add(stamped(2 * t0)).write("c d").checkpoint().restart()
+	lines := r.logged()
+	for after, want := range map[time.Duration]int64{time.Minute: 0, 2 * time.Hour: 5} {
+		if start := (Uploads{r.Log}).RecentStart(at(after), oneHour); start != want || lines.String() != "" {
+			t.Errorf("after %v the start is %d, want %d\n%s", after, start, want, lines)
+		}
+	}
+}
+
 // The kernel may send a part of a file long after it was asked to, also for an earlier process. A
 // client would get another topic's records if the file were written over by then.
 func TestFilesThatNobodyReadsAreReused(t *testing.T) {

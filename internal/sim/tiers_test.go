@@ -597,3 +597,18 @@ func TestTheBucketWaitsForOlderNodesAndKeepsThemOut(t *testing.T) {
 		t.Error("an older node could join")
 	}
 }
+
+func TestARecordFromTheFutureHoldsUpNeitherUploadsNorLocalRetention(t *testing.T) {
+	s := newTiered(t, 1, []int32{1}, "local.retention.ms", "2000", "remote.copy.lag.ms", "1000", "remote.copy.lag.bytes", "-1",
+		"message.timestamp.after.max.ms", "9223372036854775807")
+	b := record.NewBuilder()
+	b.Add(engine.Epoch.AddDate(50, 0, 0).UnixMilli(), nil, nil)
+	if got, err := s.send(1, "t", b); err != nil || got != "offset 0" {
+		t.Fatal(got, err)
+	}
+	*s.end++
+	s.upload(30)
+	s.must(s.Run(5 * time.Second))
+	s.lists(partition.TimestampEarliestLocal, *s.end)
+	s.readsFrom(0)
+}

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/remote"
+	"github.com/chronik-go/chronik/internal/segment/seal"
 )
 
 // retain moves the log start past the objects that retention.* removes. Once the log starts in the
@@ -28,7 +30,22 @@ func (j *job) retain(ctx context.Context, cfg *partition.TopicConfig) error {
 		most = size - bytesFrom(j.t, list.End)
 	}
 	start, err := j.view(ctx, list).Retained(since, most)
+	if err == nil && cfg.Segment.RetentionAge >= 0 && start < list.End {
+		j.warnOfFuture(j.view(ctx, list), start, now)
+	}
 	return cmp.Or(j.startAt(ctx, start), err)
+}
+
+// warnOfFuture warns once if the oldest object, at start, stays because of a timestamp in the
+// future. The log can't do that, because it no longer has the file.
+func (j *job) warnOfFuture(v remote.View, start int64, now time.Time) {
+	o, err := v.At(start)
+	if err != nil || o.Aged-now.UnixMilli() <= seal.PlausibleSpread || o.To == j.warnedTo {
+		return
+	}
+	j.warnedTo = o.To
+	j.log.Warn("records with a timestamp in the future keep an object, and all after it, from being deleted by age",
+		"object", v.Folder.Key(o.Name()), "timestamp", time.UnixMilli(o.Aged).UTC())
 }
 
 func (j *job) startAt(ctx context.Context, start int64) error {
