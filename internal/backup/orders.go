@@ -47,7 +47,7 @@ func (s *Service) Carry(ctx context.Context, o remote.Order) error {
 		return s.restoreTopic(ctx, o)
 	case o.Delete != "" && len(named) == 0:
 		return fmt.Errorf("there is no backup named %.120q", o.Delete)
-	case o.Delete != "" && named[0].State == remote.Done && s.Status(ctx).Restoring > 0:
+	case o.Delete != "" && named[0].State == remote.Done && s.Status(ctx, remote.Query{}).Restoring > 0:
 		return errors.New("partitions are being restored, perhaps from this backup: wait for them, or delete their topics")
 	case o.Delete != "":
 		return s.remove(ctx, named)
@@ -122,7 +122,7 @@ func (s *Service) next(seen *tier.Sight) func(context.Context) error {
 	switch {
 	case len(outdated) > 0 && now.After(s.spareUntil):
 		return func(ctx context.Context) error {
-			if s.Status(ctx).Restoring > 0 { // A restore may be reading them.
+			if s.Status(ctx, remote.Query{}).Restoring > 0 { // A restore may be reading them.
 				s.spareUntil = now.Add(s.Tier.Check)
 				return nil
 			}

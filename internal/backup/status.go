@@ -18,7 +18,10 @@ import (
 const Method uint16 = 0x1201
 
 // Question asks a node for its Report or, with Look, to look at the bucket.
-type Question struct{ Look bool }
+type Question struct {
+	remote.Query
+	Look bool
+}
 
 // Report is one node's part of a remote.Status.
 type Report struct {
@@ -35,12 +38,15 @@ func (s *Service) Answer(ctx context.Context, q Question) (Report, error) {
 		s.Tier.Look(ctx)
 		return Report{}, nil
 	}
-	return s.Report(), nil
+	return s.Report(q.Query), nil
 }
 
 // Report returns this node's report.
-func (s *Service) Report() Report {
-	r := Report{Usage: s.Tier.Usage()}
+func (s *Service) Report(q remote.Query) Report {
+	r := Report{Usage: s.Tier.Usage(q)}
+	if q.Topic != "" {
+		return r
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, duty := range slices.Sorted(maps.Keys(s.failures)) {
@@ -54,7 +60,8 @@ func (s *Service) Report() Report {
 
 // WithoutBucket is Answer for a node without a Service.
 func WithoutBucket(node int32) func(context.Context, Question) (Report, error) {
-	return func(context.Context, Question) (r Report, _ error) {
+	return func(_ context.Context, q Question) (r Report, _ error) {
+		r.Topic = q.Topic
 		r.Problems = []string{fmt.Sprintf("node %d has no bucket: start it with the --remote-url of the others", node)}
 		return r, nil
 	}
@@ -76,13 +83,14 @@ func (s *Service) ask(ctx context.Context, q Question) []Report {
 }
 
 // Status implements broker.Backups. It asks the nodes, and not the store.
-func (s *Service) Status(ctx context.Context) remote.Status {
+func (s *Service) Status(ctx context.Context, q remote.Query) remote.Status {
 	st := remote.Status{Backups: append([]remote.Backup{}, s.Tier.Sight().Backups...), Interval: s.Number(config.BackupInterval)}
 	if seen := s.Tier.Sight(); seen.Owner.Life == 0 && seen.Err != tier.ErrUnclaimed {
 		st.Unlisted = fmt.Sprint(seen.Err)
 	}
-	for _, r := range s.ask(ctx, Question{}) {
-		st.Add(r.Usage)
+	st.Topic = q.Topic
+	for _, r := range s.ask(ctx, Question{Query: q}) {
+		st.Add(r.Answering(q))
 		for i, b := range st.Backups {
 			if b.State == remote.Begun && b.ID() == r.Running.ID() {
 				st.Backups[i].Note = r.Running.Note

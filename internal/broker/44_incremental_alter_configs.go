@@ -48,6 +48,7 @@ func handleIncrementalAlterConfigs(b *Broker, ctx context.Context, rc *RequestCo
 		out := kmsg.NewIncrementalAlterConfigsResponseResource()
 		out.ResourceType, out.ResourceName = changes[i].kind, changes[i].name
 		out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+		tagSuperOnly(&req.Resources[i].UnknownTags, &out.UnknownTags, err)
 		resp.Resources = append(resp.Resources, out)
 	}
 	return resp, nil

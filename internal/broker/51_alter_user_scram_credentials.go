@@ -86,6 +86,7 @@ func handleAlterUserSCRAMCredentials(b *Broker, ctx context.Context, rc *Request
 		out := kmsg.NewAlterUserSCRAMCredentialsResponseResult()
 		out.User = name
 		out.ErrorCode, out.ErrorMessage = b.refusal(rc, errs[name])
+		tagSuperOnly(&req.UnknownTags, &out.UnknownTags, errs[name])
 		resp.Results = append(resp.Results, out)
 	}
 	return resp, nil

@@ -27,7 +27,8 @@ import (
 // Only the quorum of the metadata log is described. Its offsets are Raft indexes, and end offsets
 // are exclusive, as in Kafka. Every node takes the request and asks the leader, because only the
 // leader knows the progress of the replicas. Chronik's own tools also ask for the nodes that wait
-// with a new data directory (metadata.ClaimsTag).
+// with a new data directory (metadata.ClaimsTag), and for undecided changes
+// (metadata.UndecidedTag).
 
 func init() {
 	serve(api{
@@ -71,26 +72,30 @@ func handleDescribeQuorum(b *Broker, ctx context.Context, rc *RequestContext, r 
 		}
 		err = fmt.Errorf("%w: %w", kerr.NotLeaderForPartition, askErr)
 	}
+	var undecided []string
+	if err != nil && b.cfg.Undecided != nil {
+		undecided = b.cfg.Undecided()
+	}
 	if err != nil {
 		resp.Topics, resp.Nodes = nil, nil
-		resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, b.withUndecided(err))
+		resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, withUndecided(err, undecided))
 	}
 	req.UnknownTags.Each(func(tag uint32, _ []byte) {
 		if tag == metadata.ClaimsTag && b.cfg.Directories != nil {
 			claims, _ := json.Marshal(b.cfg.Directories.Claims()) // texts and numbers can't fail
 			resp.UnknownTags.Set(tag, claims)
 		}
+		if tag == metadata.UndecidedTag && err != nil {
+			changes, _ := json.Marshal(undecided) // texts can't fail
+			resp.UnknownTags.Set(tag, changes)
+		}
 	})
 	return resp, nil
 }
 
-// withUndecided adds the undecided metadata changes (Config.Undecided) to an error. chronik cluster
-// status reads them from its message.
-func (b *Broker) withUndecided(err error) error {
-	if b.cfg.Undecided == nil {
-		return err
-	}
-	changes := b.cfg.Undecided()
+// withUndecided adds the undecided metadata changes (Config.Undecided) to an error, for people who
+// use Kafka's tools. The commands of release 0.4.0 read them there too.
+func withUndecided(err error, changes []string) error {
 	if len(changes) == 0 {
 		return err
 	}

@@ -56,7 +56,7 @@ func handleDescribeCluster(b *Broker, ctx context.Context, rc *RequestContext, r
 			describeLetters(b, rc, query, &resp.UnknownTags)
 		}
 		if tag == remote.Tag {
-			describeBucket(b, ctx, rc, &resp.UnknownTags)
+			describeBucket(b, ctx, rc, query, &resp.UnknownTags)
 		}
 		if tag == metadata.ListenerGapsTag && b.sees(rc, auth.Describe, auth.Cluster, auth.ClusterName) {
 			gaps, _ := json.Marshal(metadata.ListenerGaps(img.Nodes)) // texts and numbers can't fail

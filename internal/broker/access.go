@@ -409,7 +409,7 @@ func (b *Broker) checkLockOut(rc *RequestContext, img *metadata.Image, a alterat
 		return nil
 	}
 	if p := rc.policy; p != nil && !p.Trial && !p.Super[rc.who.principal] {
-		return b.refuseToGovern(rc, auth.AlterConfigs, "Only a super user may change the super users, and whether ACLs apply.")
+		return superOnly{b.refuseToGovern(rc, auth.AlterConfigs, "Only a super user may change the super users, and whether ACLs apply.")}
 	}
 	if s, err := b.accessAfter(img, a); err != nil {
 		return err

@@ -63,7 +63,7 @@ func (b *Broker) mayChangeUsers(ctx context.Context, rc *RequestContext) func(us
 	}
 	return func(user string) error {
 		if p.Super[auth.User(user)] || super[auth.User(user)] {
-			return b.refuseToGovern(rc, auth.Alter, "Only a super user may change the credentials of a super user.")
+			return superOnly{b.refuseToGovern(rc, auth.Alter, "Only a super user may change the credentials of a super user.")}
 		}
 		return silent
 	}

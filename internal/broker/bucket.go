@@ -15,14 +15,16 @@ import (
 
 // Backups answers the requests of Chronik's own tools about the bucket (remote.Tag).
 type Backups interface {
-	Status(ctx context.Context) remote.Status
+	Status(ctx context.Context, q remote.Query) remote.Status
 	Carry(ctx context.Context, o remote.Order) error
 }
 
 // describeBucket adds the bucket's status to the tags of an answer, if there is a bucket.
-func describeBucket(b *Broker, ctx context.Context, rc *RequestContext, to *kmsg.Tags) {
+func describeBucket(b *Broker, ctx context.Context, rc *RequestContext, query []byte, to *kmsg.Tags) {
 	if b.cfg.Backups != nil && b.sees(rc, auth.Describe, auth.Cluster, auth.ClusterName) {
-		status, _ := json.Marshal(b.cfg.Backups.Status(ctx)) // texts and numbers can't fail
+		var q remote.Query
+		_ = json.Unmarshal(query, &q)                           // without a query, all is described
+		status, _ := json.Marshal(b.cfg.Backups.Status(ctx, q)) // texts and numbers can't fail
 		to.Set(remote.Tag, status)
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 type countedOrders struct{ atomic.Int32 }
 
-func (*countedOrders) Status(context.Context) remote.Status { return remote.Status{} }
+func (*countedOrders) Status(context.Context, remote.Query) remote.Status { return remote.Status{} }
 
 func (c *countedOrders) Carry(context.Context, remote.Order) error {
 	c.Add(1)

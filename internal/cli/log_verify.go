@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/chronik-go/chronik/internal/controller"
 	"github.com/chronik-go/chronik/internal/controller/bootstrap"
@@ -341,7 +340,7 @@ func (v *verifier) file(name string, x segment.Inspected) {
 		if d.From < d.To {
 			cause.Reason = fmt.Sprintf("offsets %d to %d: %s", d.From, d.To-1, cause.Reason)
 		}
-		v.bad("%s: %s", name, strings.TrimPrefix(cause.Error(), "damaged: "))
+		v.bad("%s: %s", name, cause.Detail())
 	}
 	if x.Row.Damaged && len(x.Damage) == 0 {
 		v.note("%s: %s is sound again: the server has marked it as damaged, and clears the mark when it has checked it", name, x.File)

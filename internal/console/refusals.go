@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/ops"
 )
 
 // refused reports whether an error is for the lack of a permission.
@@ -59,8 +60,8 @@ func (r *request) refusal(err error) problem {
 		topic = name
 	}
 	operations, flag, what := n.cluster, "--cluster", "the cluster"
-	on := func(ops, kind, noun, name, unknown string) {
-		operations, flag, what = ops, "--"+kind+" "+quote(cmp.Or(name, unknown)), noun+" "+name
+	on := func(needed, kind, noun, name, unknown string) {
+		operations, flag, what = needed, "--"+kind+" "+quote(cmp.Or(name, unknown)), noun+" "+name
 		if name == "" {
 			what = "a " + noun
 		}
@@ -72,7 +73,7 @@ func (r *request) refusal(err error) problem {
 		on(n.group, "group", "group", group, "GROUP")
 	case errors.Is(err, kerr.TransactionalIDAuthorizationFailed):
 		on(n.transaction, "transactional-id", "transactional id", r.FormValue("id"), "ID")
-	case strings.Contains(err.Error(), "Only a super user"): // no ACL helps
+	case errors.As(err, new(ops.SuperOnly)): // no ACL helps
 		return problem{Error: sentence(err)}
 	}
 	operations = cmp.Or(operations, "describe")

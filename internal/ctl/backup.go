@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -280,24 +279,21 @@ func topicRestore(o *options) *cobra.Command {
 func topicRestored(ctx context.Context, s *session, name string) (bool, error) {
 	ends, unready := s.Admin.ListEndOffsets(ctx, name)
 	unready = cmp.Or(unready, ends.Error())
-	st, err := s.DescribeBucket(ctx)
-	if err != nil {
+	st, err := s.DescribeTopicInBucket(ctx, name)
+	switch {
+	case err != nil:
 		return false, err
-	}
-	own := regexp.MustCompile(`^(node |` + regexp.QuoteMeta(name) + `-)\d+: `)
-	for _, p := range st.Problems {
-		switch {
-		case !own.MatchString(p):
-		case unready != nil:
-			s.note(p)
-		case strings.Contains(p, remote.Lost):
-			return true, fmt.Errorf("%s is restored only in part: %s", name, p)
-		}
-	}
-	if unready == nil {
+	case unready == nil && len(st.Losses) > 0:
+		return true, fmt.Errorf("%s is restored only in part: %s", name, st.Losses[0])
+	case unready == nil:
 		fmt.Fprintf(s.errs, "%s restored\n", name)
-	} else if st.Restoring > 0 {
+		return true, nil
+	}
+	for _, p := range st.Problems {
+		s.note(p)
+	}
+	if st.Restoring > 0 {
 		return false, nil
 	}
-	return unready == nil, unready
+	return false, unready
 }

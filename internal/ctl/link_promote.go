@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -84,11 +83,12 @@ func promote(ctx context.Context, s *session, what metadata.LinkCommand) error {
 			return fmt.Errorf("stopped waiting, and the cluster goes on: %w", err)
 		}
 		done := !what.Execute || !slices.ContainsFunc(l.Mirrors, underWay)
-		for _, note := range l.Notes {
-			rest, waits := strings.CutPrefix(note, "the promotion of ")
-			if topic, _, _ := strings.Cut(rest, " "); !waits || !done && slices.Contains(names, topic) {
-				s.note(note)
-			}
+		awaited := names
+		if done {
+			awaited = nil
+		}
+		for _, note := range l.PromotionNotes(awaited) {
+			s.note(note)
 		}
 		if done {
 			return printPromotion(s, l, what)

@@ -36,6 +36,22 @@ type producing struct {
 	keepPartitions bool
 	schemas        encoder
 	preview        bool
+	// partitions is how many the topic had when choose was last called, and 0 before.
+	partitions atomic.Int32
+}
+
+// choose is the partitioner for records that name their partition.
+func (p *producing) choose(string) func(*kgo.Record, int) int {
+	return func(r *kgo.Record, partitions int) int {
+		p.partitions.Store(int32(partitions))
+		return int(r.Partition)
+	}
+}
+
+// lacks reports whether the topic is known not to have a partition.
+func (p *producing) lacks(partition int32) bool {
+	n := p.partitions.Load()
+	return n > 0 && (partition < 0 || partition >= n)
 }
 
 func produceCommand() *cobra.Command {
@@ -111,7 +127,7 @@ func (p *producing) clientOptions() ([]kgo.Opt, error) {
 	opts := []kgo.Opt{kgo.ProducerBatchCompression(codec), kgo.AllowAutoTopicCreation(), kgo.MaxBufferedBytes(64 << 20),
 		kgo.BrokerMaxWriteBytes(config.LeastFrameBytes)} // a node with little memory takes no more
 	if p.partition >= 0 || p.keepPartitions {
-		opts = append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		opts = append(opts, kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(p.choose)))
 	}
 	return opts, nil
 }
@@ -386,7 +402,7 @@ func (w *writer) explain(r *kgo.Record, err error) error {
 		return fmt.Errorf("%w (a mirror is read-only until chronik link promote)", err)
 	case errors.Is(err, kerr.MessageTooLarge):
 		return fmt.Errorf("%w (each record must fit the topic's max.message.bytes before compression)", err)
-	case strings.Contains(err.Error(), "invalid record partitioning choice"):
+	case w.p.lacks(r.Partition):
 		return fmt.Errorf("%s has no partition %d: chronik topic describe %s lists those that it has", w.p.topic, r.Partition, w.p.topic)
 	}
 	return err

@@ -39,7 +39,8 @@ type Response struct {
 	Error           string
 	Reports         reports
 	Problems, Notes []string
-	Cluster         string // the source's id, after a probe
+	Obstacles       []metadata.Obstacle `json:",omitempty"`
+	Cluster         string              // the source's id, after a probe
 	Compared        metadata.Compared
 	Kept            groupsByTopic `json:",omitempty"` // see uncopied
 }
@@ -85,6 +86,7 @@ func (s *Service) Handle(ctx context.Context, req Request) (Response, error) {
 		resp.Reports = s.report(req.Topics)
 		if r := s.running(req.Link); r != nil {
 			resp.Problems, resp.Notes = r.findings.list()
+			resp.Obstacles = r.findings.obstacles()
 		}
 	}
 	if err != nil {
@@ -222,6 +224,7 @@ func joinResponses(all []Response) Response {
 	for _, resp := range all {
 		joined.Problems = append(joined.Problems, resp.Problems...)
 		joined.Notes = append(joined.Notes, resp.Notes...)
+		joined.Obstacles = append(joined.Obstacles, resp.Obstacles...)
 		for id, r := range resp.Reports {
 			if r.Term > joined.Reports[id].Term {
 				joined.Reports[id] = r

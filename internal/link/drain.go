@@ -206,7 +206,7 @@ func (d *driver) concludeDrains(ctx context.Context, topics []*metadata.Topic, g
 		case next != nil:
 			change.Mirrors[t.ID] = next
 		case !errors.Is(st.obstacle, errNotQuietYet):
-			o.note("the promotion of %s waits: %v", t.Name, st.obstacle)
+			o.obstacle(t.Name, st.obstacle)
 		}
 	}
 	if len(change.Mirrors) > 0 {

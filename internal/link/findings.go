@@ -5,11 +5,16 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+
+	"github.com/chronik-go/chronik/internal/metadata"
 )
 
 // outcome is what a command, or one pass of a duty, has found. Problems need an operator. Notes name
 // what is left out, or what is waited for.
-type outcome struct{ problems, notes []string }
+type outcome struct {
+	problems, notes []string
+	obstacles       []metadata.Obstacle
+}
 
 // problem adds an error, unless it is nil.
 func (o *outcome) problem(about string, err error) {
@@ -20,6 +25,13 @@ func (o *outcome) problem(about string, err error) {
 
 func (o *outcome) note(format string, args ...any) {
 	o.notes = append(o.notes, fmt.Sprintf(format, args...))
+}
+
+// obstacle notes what the promotion of a topic waits for. The commands of release 0.4.0 find the
+// topic in the text.
+func (o *outcome) obstacle(topic string, why error) {
+	o.note("the promotion of %s waits: %v", topic, why)
+	o.obstacles = append(o.obstacles, metadata.Obstacle{Topic: topic, Note: o.notes[len(o.notes)-1]})
 }
 
 // shorten shortens a list for people.
@@ -72,4 +84,14 @@ func (f *findings) list() (problems, notes []string) {
 		notes = append(notes, o.notes...)
 	}
 	return slices.Compact(problems), notes
+}
+
+// obstacles returns the obstacles of all duties.
+func (f *findings) obstacles() (all []metadata.Obstacle) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, o := range f.last {
+		all = append(all, o.obstacles...)
+	}
+	return all
 }

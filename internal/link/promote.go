@@ -151,7 +151,7 @@ func endPromotion(t *metadata.Topic, here reports, now time.Time, o *outcome) (m
 	for _, p := range t.Partitions {
 		r, known := here.of(t, p.Index)
 		if !known {
-			o.note("the promotion of %s waits: partition %d has no leader", t.Name, p.Index)
+			o.obstacle(t.Name, fmt.Errorf("partition %d has no leader", p.Index))
 			return nil, gaps
 		}
 		if r.Active {

@@ -51,6 +51,7 @@ func (s *Service) linkStatus(
 		Paused:       l.Paused,
 		Problems:     found.Problems,
 		Notes:        found.Notes,
+		Obstacles:    found.Obstacles,
 		Mirrors:      []metadata.MirrorStatus{},
 	}
 	for _, t := range topics {

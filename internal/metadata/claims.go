@@ -18,3 +18,8 @@ const ClaimsTag = 0x63_6877
 // AbandonTag is the number of an empty tagged field of UnregisterBroker. With it the node stays,
 // and only its old data directory is given up, for the one that has a Claim.
 const AbandonTag = 0x63_6878
+
+// UndecidedTag is the number of a tagged field of DescribeQuorum. If a request has it, an answer
+// with an error has in it the changes that the node does not know to be committed, as a list of texts
+// in JSON.
+const UndecidedTag = 0x63_6863

@@ -26,6 +26,14 @@ type LinkStatus struct {
 	// Problems need an operator. Notes name what is left out, and what a promotion waits for.
 	Problems []string `json:"problems,omitempty"`
 	Notes    []string `json:"notes,omitempty"`
+	// Obstacles has all notes about the promotions of single topics, even if Notes is cut short.
+	Obstacles []Obstacle `json:"obstacles,omitempty"`
+}
+
+// Obstacle is the note that says what the promotion of a topic waits for.
+type Obstacle struct {
+	Topic string `json:"topic"`
+	Note  string `json:"note"`
 }
 
 // MirrorStatus describes a topic of a link.

@@ -202,13 +202,14 @@ func salted(user, password string, m auth.Mechanism) (kmsg.AlterUserSCRAMCredent
 }
 
 func (s *Cluster) alterUsers(ctx context.Context, req *kmsg.AlterUserSCRAMCredentialsRequest) error {
+	req.UnknownTags.Set(auth.SuperOnlyTag, nil)
 	resp, err := req.RequestWith(ctx, s.Client)
 	if err != nil {
 		return err
 	}
 	var errs []error
 	for _, r := range resp.Results {
-		if err := Answer(r.ErrorCode, r.ErrorMessage); err != nil {
+		if err := changeAnswer(r.ErrorCode, r.ErrorMessage, &r.UnknownTags); err != nil {
 			errs = append(errs, fmt.Errorf("user %s: %w", r.User, err))
 		}
 	}

@@ -6,6 +6,9 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
 )
 
 // Refusal combines the error of a response with the message that came with it.
@@ -36,6 +39,25 @@ func Answer(code int16, message *string) error {
 		return kerr.ErrorForCode(code)
 	}
 	return Refusal(kerr.ErrorForCode(code), *message)
+}
+
+// SuperOnly is the refusal of a change that only a super user may make, so that no ACL helps.
+type SuperOnly struct{ error }
+
+// Unwrap returns the refusal.
+func (s SuperOnly) Unwrap() error { return s.error }
+
+// changeAnswer is Answer for the result of a request with auth.SuperOnlyTag.
+func changeAnswer(code int16, message *string, tags *kmsg.Tags) error {
+	refusal := Answer(code, message)
+	if refusal == nil {
+		return nil
+	}
+	only, err := readTagged[bool](tags, auth.SuperOnlyTag, errUntagged)
+	if err == nil && *only || err != nil && message != nil && superOnlyIn(*message) {
+		return SuperOnly{refusal}
+	}
+	return refusal
 }
 
 // Size formats a number of bytes for people.

@@ -2,6 +2,7 @@ package ops
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -19,6 +20,17 @@ var ErrNoBucket = errors.New("the cluster has no bucket, or you may not describe
 // DescribeBucket asks the cluster about its bucket.
 func (s *Cluster) DescribeBucket(ctx context.Context) (*Bucket, error) {
 	return describeTagged[Bucket](ctx, s, remote.Tag, nil, ErrNoBucket)
+}
+
+// DescribeTopicInBucket is DescribeBucket with the problems of only one topic, and of the nodes.
+func (s *Cluster) DescribeTopicInBucket(ctx context.Context, topic string) (remote.Usage, error) {
+	q := remote.Query{Topic: topic}
+	query, _ := json.Marshal(q) // a text can't fail
+	st, err := describeTagged[remote.Status](ctx, s, remote.Tag, query, ErrNoBucket)
+	if err != nil {
+		return remote.Usage{}, err
+	}
+	return st.Answering(q), nil
 }
 
 // Order has the cluster begin or delete a backup, or restore a topic.

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -199,6 +200,7 @@ func (s *Cluster) AlterOrCheck(ctx context.Context, kind kmsg.ConfigResourceType
 	for _, name := range names {
 		r := kmsg.NewIncrementalAlterConfigsRequestResource()
 		r.ResourceType, r.ResourceName = kind, name
+		r.UnknownTags.Set(auth.SuperOnlyTag, nil)
 		for _, op := range ops {
 			c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
 			c.Name, c.Op, c.Value = op.Name, kmsg.IncrementalAlterConfigOp(op.Op), op.Value
@@ -213,7 +215,7 @@ func (s *Cluster) AlterOrCheck(ctx context.Context, kind kmsg.ConfigResourceType
 			continue
 		}
 		for _, r := range shard.Resp.(*kmsg.IncrementalAlterConfigsResponse).Resources {
-			if err := Answer(r.ErrorCode, r.ErrorMessage); err != nil {
+			if err := changeAnswer(r.ErrorCode, r.ErrorMessage, &r.UnknownTags); err != nil {
 				errs = append(errs, fmt.Errorf("configs of %s %s: %w", strings.ToLower(kind.String()), OrDash(r.ResourceName), err))
 			}
 		}

@@ -102,7 +102,14 @@ type PartitionLag struct {
 	Members   int    `json:"members,omitempty"` // how many members of a share group have it; Member is empty then
 	Error     string `json:"error,omitempty"`
 	// Limit names the bound that keeps the partition's records from a share group: see queueLimits.
-	Limit string `json:"limit,omitempty"`
+	Limit  string `json:"limit,omitempty"`
+	absent bool   // the partition does not exist
+}
+
+// fail records why the lag is unknown.
+func (p *PartitionLag) fail(err error) {
+	p.Error = err.Error()
+	p.absent = errors.Is(err, kerr.UnknownTopicOrPartition)
 }
 
 // addLag adds a partition's lag to a sum, or counts it as unknown. The sum is that of the known
@@ -140,7 +147,7 @@ func describedGroup(l kadm.DescribedGroupLag) GroupDetail {
 			owned[row.Member]++
 		}
 		if p.Err != nil {
-			row.Error = p.Err.Error()
+			row.fail(p.Err)
 		} else {
 			row.Lag = record.Lag(row.Committed, offsetOf(p.Start, true), row.End)
 		}
@@ -308,9 +315,9 @@ func describedConsumers(g kadm.DescribedConsumerGroup, committed kadm.OffsetResp
 			end, ok := ends.Lookup(t.Topic, p)
 			switch {
 			case !ok:
-				row.Error = kerr.UnknownTopicOrPartition.Error()
+				row.fail(kerr.UnknownTopicOrPartition)
 			case end.Err != nil:
-				row.Error = end.Err.Error()
+				row.fail(end.Err)
 			default:
 				row.End, row.Lag = end.Offset, record.Lag(row.Committed, offsetOf(starts.Lookup(t.Topic, p)), end.Offset)
 			}

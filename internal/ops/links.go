@@ -42,6 +42,24 @@ func (s *Cluster) ExecuteLinkCommand(ctx context.Context, o metadata.LinkCommand
 	return result, err
 }
 
+// PromotionNotes returns the notes for someone who waits for the promotion of some topics: those
+// about the link, and the obstacles of these topics only.
+func (l Link) PromotionNotes(topics []string) []string {
+	obstacles := l.Obstacles
+	if obstacles == nil {
+		obstacles = obstaclesIn(l.Notes)
+	}
+	notes := slices.DeleteFunc(slices.Clone(l.Notes), func(note string) bool {
+		return slices.ContainsFunc(obstacles, func(o metadata.Obstacle) bool { return o.Note == note })
+	})
+	for _, o := range obstacles {
+		if slices.Contains(topics, o.Topic) {
+			notes = append(notes, o.Note)
+		}
+	}
+	return notes
+}
+
 // State is one word about a mirror of the link.
 func (l Link) State(m metadata.MirrorStatus) string {
 	switch {

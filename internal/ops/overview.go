@@ -296,6 +296,7 @@ func (s *Cluster) listVoters(ctx context.Context, o *Overview) error {
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}}}}
 	req.UnknownTags.Set(metadata.ClaimsTag, nil)
+	req.UnknownTags.Set(metadata.UndecidedTag, nil)
 	resp, err := req.RequestWith(ctx, s.Client)
 	if err == nil {
 		o.claims = claimsIn(resp)
@@ -344,13 +345,18 @@ func (s *Cluster) listUndecided(ctx context.Context, o *Overview, req *kmsg.Desc
 			continue
 		}
 		resp, err := req.RequestWith(ctx, s.Client.Broker(int(n.ID)))
-		if err != nil || resp.ErrorMessage == nil {
-			continue
-		}
-		if _, changes, ok := strings.Cut(*resp.ErrorMessage, "; undecided changes: "); ok {
-			o.undecided[n.ID] = changes
+		if err == nil {
+			o.undecided[n.ID] = undecidedOf(resp)
 		}
 	}
+}
+
+// undecidedOf lists the undecided changes in an answer, for people.
+func undecidedOf(resp *kmsg.DescribeQuorumResponse) string {
+	if changes, err := readTagged[[]string](&resp.UnknownTags, metadata.UndecidedTag, errUntagged); err == nil {
+		return strings.Join(*changes, ", ")
+	}
+	return undecidedIn(*cmp.Or(resp.ErrorMessage, new(string)))
 }
 
 // quorumLag is how many entries of the metadata a voter may lack: some are always on their way.

@@ -111,7 +111,7 @@ func (g streamsGroup) detail(d GroupDetail) GroupDetail {
 	rows, lags, assigned := d.Partitions, map[record.TopicPartition]int64{}, map[string]int{}
 	d.Partitions, d.TotalLag, d.Unknown = []PartitionLag{}, 0, 0
 	for _, p := range rows {
-		if p.Error != kerr.UnknownTopicOrPartition.Error() { // An input may have fewer partitions than tasks.
+		if !p.absent { // An input may have fewer partitions than tasks.
 			d.add(p)
 			lags[record.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = p.Lag
 			assigned[p.Member]++

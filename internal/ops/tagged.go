@@ -4,12 +4,16 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // Chronik's own questions and orders travel as JSON in tagged fields, which Kafka ignores. missing
 // is the error for an answer without the field.
+
+// errUntagged is missing for callers that do without the field.
+var errUntagged = errors.New("the answer lacks a tagged field")
 
 func describeTagged[T any](ctx context.Context, s *Cluster, tag uint32, query []byte, missing error) (*T, error) {
 	req := kmsg.NewPtrDescribeClusterRequest()

@@ -1,11 +1,21 @@
 package remote
 
-import "slices"
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
 
 // Tag is the tagged field in which Chronik's own tools talk about the bucket, in JSON. In
-// DescribeCluster it asks for a Status. In IncrementalAlterConfigs it carries an Order, and the
-// answer has a Result.
+// DescribeCluster it is empty or carries a Query, and the answer has a Status. In
+// IncrementalAlterConfigs it carries an Order, and the answer has a Result.
 const Tag = 0x63_6862
+
+// Query narrows a Status. Release 0.4.0 ignores it.
+type Query struct {
+	// Topic, unless it is empty, leaves out the figures and problems of all other topics.
+	Topic string `json:",omitempty"`
+}
 
 // Usage counts the records of partitions, each at its leader. Sizes are in bytes.
 type Usage struct {
@@ -19,9 +29,14 @@ type Usage struct {
 	Restoring int `json:"restoring"`
 	// Problems has the first few reasons for which work fails.
 	Problems []string `json:"problems,omitempty"`
+	// Losses has the first few problems that report records which neither the bucket nor the leader
+	// has. Other problems do not crowd them out.
+	Losses []string `json:"losses,omitempty"`
+	// Topic repeats Query.Topic.
+	Topic string `json:"topic,omitempty"`
 }
 
-// Lost is a part of each problem that reports records which neither the bucket nor the leader has.
+// Lost is a part of the text of each loss. The commands of release 0.4.0 look for it.
 const Lost = "objects are missing"
 
 const maxProblems = 5
@@ -31,6 +46,28 @@ func (u *Usage) Add(o Usage) {
 	u.InBucket, u.OnlyLocal, u.Waiting = u.InBucket+o.InBucket, u.OnlyLocal+o.OnlyLocal, u.Waiting+o.Waiting
 	u.Overdue, u.Restoring = max(u.Overdue, o.Overdue), u.Restoring+o.Restoring
 	u.Problems = append(u.Problems, o.Problems[:min(len(o.Problems), maxProblems-len(u.Problems))]...)
+	u.Losses = append(u.Losses, o.Losses[:min(len(o.Losses), maxProblems-len(u.Losses))]...)
+}
+
+// Answering returns u as the answer to q. It is that already unless it comes from release 0.4.0,
+// which has only the texts of the problems to tell their topics and the losses by.
+func (u Usage) Answering(q Query) Usage {
+	if u.Topic == q.Topic {
+		return u
+	}
+	own := regexp.MustCompile(`^(node |` + regexp.QuoteMeta(q.Topic) + `-)\d+: `)
+	all := u.Problems
+	u.Topic, u.Problems = q.Topic, nil
+	for _, p := range all {
+		if !own.MatchString(p) {
+			continue
+		}
+		u.Problems = append(u.Problems, p)
+		if strings.Contains(p, Lost) {
+			u.Losses = append(u.Losses, p)
+		}
+	}
+	return u
 }
 
 // Status is the state of a cluster's bucket, as far as its nodes answer.

@@ -173,6 +173,8 @@ func TestWhatMayStillBeDoneIsSaid(t *testing.T) {
 	describe := kmsg.NewPtrDescribeQuorumRequest()
 	describe.SetVersion(2)
 	describe.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: metadata.MetadataTopic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
+	describe.UnknownTags.Set(metadata.UndecidedTag, nil)
+	field := ""
 	message, err := s.client(func(c *clients.Client) string {
 		k := c.Dial(1)
 		defer k.Close()
@@ -180,14 +182,15 @@ func TestWhatMayStillBeDoneIsSaid(t *testing.T) {
 			if resp, err := k.Ask(describe, nil); err != nil {
 				return err.Error()
 			} else if r := resp.(*kmsg.DescribeQuorumResponse); r.ErrorCode != 0 {
+				r.UnknownTags.Each(func(_ uint32, text []byte) { field = string(text) })
 				return *r.ErrorMessage
 			}
 			c.Sleep(10 * ms) // The node has not noticed yet that it has lost the others.
 		}
 	})
 	s.must(err)
-	if !strings.HasSuffix(message, "; undecided changes: create topic late") {
-		t.Errorf("the node that had led the metadata says %q", message)
+	if !strings.HasSuffix(message, "; undecided changes: create topic late") || field != `["create topic late"]` {
+		t.Errorf("the node that had led the metadata says %q, and in the field %s", message, field)
 	}
 	s.must(s.Start(2))
 	s.must(s.Start(3))

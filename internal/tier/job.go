@@ -39,6 +39,7 @@ type job struct {
 	retryAt, retainAt time.Time
 	lostTo            int64         // the end of the last object that mend has missed, or 0
 	mendAt            time.Time     // when it looks for that again
+	warnedTo          int64         // the end of the object that warnOfFuture has named last
 	source            *remote.Saved // of a restore
 	cleaning          cleaning
 	copied            bool // a copy of the cluster has used the bucket in this term
@@ -100,6 +101,9 @@ func (j *job) report(u *remote.Usage) {
 	}
 	if err := cmp.Or(j.loss, j.failure, j.sweepFailure); err != nil {
 		u.Problems = []string{fmt.Sprintf("%s-%d: %v", j.p.Topic(), j.p.Index(), err)}
+	}
+	if j.loss != nil {
+		u.Losses = u.Problems
 	}
 }
 

@@ -112,14 +112,15 @@ func (s *Service) watch(ctx context.Context) {
 	}
 }
 
-// Usage returns the figures of the partitions that are led here.
-func (s *Service) Usage() (u remote.Usage) {
+// Usage returns the figures of the partitions that are led here, as far as q asks for them.
+func (s *Service) Usage(q remote.Query) remote.Usage {
+	u := remote.Usage{Topic: q.Topic}
 	if err := cmp.Or(s.Sight().Err, s.Cache.Failure(2*s.Check)); err != nil && err != ErrUnclaimed {
 		u.Problems = []string{fmt.Sprintf("node %d: %v", s.Node, err)}
 	}
 	for _, p := range s.Partitions.Partitions() {
 		t := p.Tier()
-		if t.Term() == 0 || p.Topic() == metadata.TransactionTopic {
+		if t.Term() == 0 || p.Topic() == metadata.TransactionTopic || q.Topic != "" && p.Topic() != q.Topic {
 			continue
 		}
 		own := remote.Usage{InBucket: t.List().Bytes(), OnlyLocal: bytesFrom(t, t.List().End)}

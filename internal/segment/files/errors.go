@@ -17,11 +17,14 @@ type DamageError struct {
 	Err    error // may be nil
 }
 
-func (e *DamageError) Error() string {
+func (e *DamageError) Error() string { return "damaged: " + e.Detail() }
+
+// Detail says where the damage is, and what it is.
+func (e *DamageError) Detail() string {
 	if e.Err != nil {
-		return fmt.Sprintf("damaged: %s at byte %d: %s: %v", e.File, e.Offset, e.Reason, e.Err)
+		return fmt.Sprintf("%s at byte %d: %s: %v", e.File, e.Offset, e.Reason, e.Err)
 	}
-	return fmt.Sprintf("damaged: %s at byte %d: %s", e.File, e.Offset, e.Reason)
+	return fmt.Sprintf("%s at byte %d: %s", e.File, e.Offset, e.Reason)
 }
 
 func (e *DamageError) Unwrap() error { return e.Err }
