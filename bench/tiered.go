@@ -172,7 +172,7 @@ func (t *tiers) restore(ctx context.Context) error {
 	}
 	began := time.Now()
 	if err == nil {
-		err = t.about.Order(ctx, remote.Order{Create: "bench"})
+		err = t.about.Execute(ctx, remote.Command{Create: "bench"})
 	}
 	if err == nil {
 		err = t.awaitBucket(ctx, "the backup", func(st *ops.Bucket) bool { return len(st.Backups) > 0 && st.Backups[0].State == remote.Done })

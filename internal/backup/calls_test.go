@@ -12,8 +12,8 @@ import (
 func TestCallsKeepTheirJSON(t *testing.T) {
 	values := []any{
 		Method,
-		Question{},
-		Question{Look: true},
+		Request{},
+		Request{Refresh: true},
 		Report{},
 		Report{
 			Usage:   remote.Usage{InBucket: 1, OnlyLocal: 2, Waiting: 3, Overdue: 4, Restoring: 5, Problems: []string{"p"}},

@@ -4,138 +4,119 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math"
 	"slices"
-	"strings"
+	"time"
 
-	"github.com/google/uuid"
-
-	"github.com/chronik-go/chronik/internal/bucket"
 	"github.com/chronik-go/chronik/internal/controller"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/remote"
 )
 
-// manifest describes an image. The state of transactions is left out: all that a bucket has of them
-// have ended.
-func (s *Service) manifest(img *metadata.Image) (m remote.Manifest, err error) {
-	for _, name := range slices.Sorted(img.Topics.Keys()) {
-		if t := img.Topics.At(name); name != metadata.TransactionTopic {
-			m.Topics = append(m.Topics, remote.Topic{
-				Name: name, ID: t.ID, Configs: t.Configs, Replication: len(t.Partitions[0].Target()), Partitions: make([]remote.Pin, len(t.Partitions)),
-			})
-		}
-	}
-	rest := *img
-	rest.Topics, rest.Nodes, rest.Requests = metadata.Empty().Topics, nil, nil
-	rest.Bucket.EarlierGroups = s.EarlierGroups()
-	m.Image, err = controller.EncodeImage(&rest)
-	return m, err
+// savedImage describes the metadata that this node has saved last.
+type savedImage struct {
+	index  uint64    // metadata.Image.Index
+	number int64     // its number in the bucket
+	seenAt time.Time // when the bucket was last known to have it
 }
 
-// saveImage saves the metadata if they have changed or the bucket lacks them, and notes the tiered
-// topics that are gone.
+// manifest describes an image. It leaves out the topic with the state of transactions, because
+// all transactions whose records are in a bucket have ended.
+func (s *Service) manifest(img *metadata.Image) (remote.Manifest, error) {
+	var topics []remote.Topic
+	for _, name := range slices.Sorted(img.Topics.Keys()) {
+		if name == metadata.TransactionTopic {
+			continue
+		}
+		t := img.Topics.At(name)
+		topics = append(topics, remote.Topic{
+			Name:        name,
+			ID:          t.ID,
+			Configs:     t.Configs,
+			Replication: len(t.Partitions[0].Target()),
+			Partitions:  make([]remote.Pin, len(t.Partitions)),
+		})
+	}
+	rest := *img
+	rest.Topics = metadata.Empty().Topics
+	rest.Nodes = nil
+	rest.Requests = nil
+	rest.Bucket.EarlierGroups = s.EarlierGroups()
+	encoded, err := controller.EncodeImage(&rest)
+	if err != nil {
+		return remote.Manifest{}, err
+	}
+	return remote.Manifest{Image: encoded, Topics: topics}, nil
+}
+
+// saveImage saves the metadata if they have changed, or if the bucket has lost them. It checks the
+// latter at intervals of Grace.
 func (s *Service) saveImage(ctx context.Context) error {
-	now, same := s.clock.Now(), s.Tier.Image().Index == s.savedIndex
-	if same && now.Sub(s.savedSeen) < s.Tier.Grace {
+	now := s.clock.Now()
+	unchanged := s.Tier.Image().Index == s.saved.index
+	if unchanged && now.Sub(s.saved.seenAt) < s.Tier.Grace {
 		return nil
 	}
-	var old remote.Manifest
-	number, err := remote.Highest(ctx, s.store, remote.Images)
-	if same && number == s.savedAs {
-		s.savedSeen = now
+	last, err := remote.Highest(ctx, s.store, remote.Images)
+	if err != nil {
+		return err
+	}
+	if unchanged && last == s.saved.number {
+		s.saved.seenAt = now
 		return nil
 	}
-	if number > 0 {
-		old, err = remote.Get[remote.Manifest](ctx, s.store, remote.Images+remote.Numbered(number))
-	}
-	if err != nil && !errors.Is(err, remote.ErrDamaged) {
+	return s.replaceImage(ctx, last, now)
+}
+
+// replaceImage saves the present metadata after the image with the number last. It first notes the
+// tiered topics that were deleted between the two.
+func (s *Service) replaceImage(ctx context.Context, last int64, now time.Time) error {
+	oldTopics, err := s.savedTopics(ctx, last)
+	if err != nil {
 		return err
 	}
-	img, err := s.Controller.Read(ctx)
-	seen := s.Tier.Look(ctx)
-	if err = cmp.Or(err, seen.Err); err != nil {
+	img, readErr := s.Controller.Read(ctx)
+	state := s.Tier.Refresh(ctx)
+	if err := cmp.Or(readErr, state.Err); err != nil {
 		return err
 	}
-	for _, t := range old.Topics {
-		if metadata.Tiered(t.Configs) && img.TopicsByID.At(t.ID) == nil {
-			if err := s.noteDeleted(ctx, t); err != nil {
-				return err
-			}
+	for _, t := range deletedTieredTopics(oldTopics, img) {
+		if err := s.noteDeleted(ctx, t); err != nil {
+			return err
 		}
 	}
 	m, err := s.manifest(img)
 	if err != nil {
 		return err
 	}
-	// With the index in it, a deposed controller's late image overwrites no other.
-	next := max(number+1, seen.Owner.FirstVersion()+int64(img.Index))
-	if err := remote.Put(ctx, s.store, remote.Images+remote.Numbered(next), m); err != nil {
+	// The index is a part of the number, so that a deposed controller's late image overwrites no other.
+	number := max(last+1, state.Owner.FirstVersion()+int64(img.Index))
+	if err := remote.Put(ctx, s.store, remote.Images+remote.Numbered(number), m); err != nil {
 		return err
 	}
-	s.savedIndex, s.savedAs, s.savedSeen = img.Index, next, now
-	return remote.Prune(ctx, s.store, remote.Images, number) // A restore may be reading the last one.
+	s.saved = savedImage{index: img.Index, number: number, seenAt: now}
+	return remote.Prune(ctx, s.store, remote.Images, last) // The last one stays, because a restore may be reading it.
 }
 
-func (s *Service) noteDeleted(ctx context.Context, t remote.Topic) error {
-	return remote.Put(ctx, s.store, remote.DeletedTopics+t.ID.String(), remote.Deleted{Topic: t, At: s.clock.Now()})
-}
-
-// tidy deletes what deleted backups and topics have left.
-func (s *Service) tidy(ctx context.Context) error {
-	_, leftovers, err1 := remote.ListBackups(ctx, s.store)
-	folders, err2 := bucket.Names(ctx, s.store, remote.Topics)
-	notes, err3 := bucket.Names(ctx, s.store, remote.DeletedTopics)
-	img, err4 := s.Controller.Read(ctx) // after the listings, so that it knows their topics
-	if err := cmp.Or(err1, err2, err3, err4, s.Tier.Look(ctx).Err); err != nil || !s.TrustsClock() {
-		return err
+// savedTopics returns the topics of a saved image. It returns none for the number 0, and for a
+// damaged image, which must not keep a new one from being saved.
+func (s *Service) savedTopics(ctx context.Context, number int64) ([]remote.Topic, error) {
+	if number == 0 {
+		return nil, nil
 	}
-	var failed error
-	for _, folder := range folders {
-		id, err := uuid.Parse(strings.TrimSuffix(folder, "/"))
-		if _, noted := slices.BinarySearch(notes, id.String()); err == nil && !noted && img.TopicsByID.At(id) == nil {
-			failed = cmp.Or(failed, s.noteUnknown(ctx, id))
+	m, err := remote.Get[remote.Manifest](ctx, s.store, remote.Images+remote.Numbered(number))
+	if errors.Is(err, remote.ErrDamaged) {
+		return nil, nil
+	}
+	return m.Topics, err
+}
+
+// deletedTieredTopics returns the tiered topics of a saved image that the metadata no longer have.
+func deletedTieredTopics(saved []remote.Topic, img *metadata.Image) []remote.Topic {
+	var deleted []remote.Topic
+	for _, t := range saved {
+		if metadata.Tiered(t.Configs) && img.TopicsByID.At(t.ID) == nil {
+			deleted = append(deleted, t)
 		}
 	}
-	for _, name := range notes {
-		if id, err := uuid.Parse(name); err == nil && img.TopicsByID.At(id) == nil {
-			failed = cmp.Or(failed, s.clearTopic(ctx, id))
-		} else if err == nil { // A restored cluster has it again.
-			leftovers = append(leftovers, remote.DeletedTopics+name)
-		}
-	}
-	for _, key := range leftovers {
-		failed = cmp.Or(failed, s.store.Delete(ctx, key))
-	}
-	return failed
-}
-
-// noteUnknown notes a deleted topic that saveImage has not noted, and will not.
-func (s *Service) noteUnknown(ctx context.Context, id uuid.UUID) error {
-	m, err := remote.ManifestOf(ctx, s.store, remote.Newest)
-	if err != nil || slices.ContainsFunc(m.Topics, func(t remote.Topic) bool { return t.ID == id }) {
-		return err
-	}
-	if _, err := s.store.Get(ctx, remote.DeletedTopics+id.String(), 0, bucket.Whole); !errors.Is(err, bucket.ErrMissing) {
-		return err
-	}
-	return s.noteDeleted(ctx, remote.Topic{ID: id})
-}
-
-// clearTopic deletes the objects of a topic that was deleted long enough ago, except for those of
-// backups. The note goes last.
-func (s *Service) clearTopic(ctx context.Context, id uuid.UUID) error {
-	key, folder := remote.DeletedTopics+id.String(), remote.Topics+id.String()+"/"
-	note, err := remote.Get[remote.Deleted](ctx, s.store, key)
-	if err != nil || s.clock.Now().Sub(note.At) < s.Tier.Regret {
-		return err
-	}
-	partitions, err := bucket.Names(ctx, s.store, folder)
-	if err == nil && len(partitions) == 0 {
-		return s.store.Delete(ctx, key)
-	}
-	for i := 0; i < len(partitions) && err == nil; i++ {
-		_, err = s.Tier.Sweep(ctx, remote.Folder(folder+partitions[i]), &remote.List{Version: math.MaxInt64})
-	}
-	return err
+	return deleted
 }

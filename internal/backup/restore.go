@@ -1,51 +1,41 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/chronik-go/chronik/internal/bucket"
 	"github.com/chronik-go/chronik/internal/clock"
-	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/controller"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/remote"
 	"github.com/chronik-go/chronik/internal/tier"
 )
 
-// lookups is how many partitions' newest lists are looked for at a time.
-const lookups = 64
+// topicsPerCommand is how many restored topics are created at a time.
+const topicsPerCommand = 1000
 
-var errNotEmpty = errors.New("the cluster has topics of its own: start it without --restore, or with empty data directories")
+var errNotEmpty = errors.New("the cluster has topics of its own: " +
+	"start it without --restore, or with empty data directories")
 
 // Restore returns once the cluster has the metadata that --restore names. Its partitions fetch
-// their records afterwards. It may be interrupted and repeated. stage is told what it waits for.
-func (s *Service) Restore(ctx context.Context, stage func(string)) error {
-	var m *remote.Manifest
-	for said := ""; s.Settings.Restore != "" && !s.Tier.Image().Bucket.Restored; {
-		var err error
-		if m == nil { // Each node reads it, so that all report a wrong name.
-			var read remote.Manifest
-			if read, err = remote.ManifestOf(ctx, s.source(s.Tier.Foreign != nil), s.Settings.Restore); err == nil {
-				m = &read
-			}
+// their records afterwards. It may be interrupted and repeated. It tells waitsFor what it waits for.
+func (s *Service) Restore(ctx context.Context, waitsFor func(string)) error {
+	if s.Settings.Restore == "" {
+		return nil
+	}
+	r := clusterRestore{Service: s, foreign: s.Tier.Foreign != nil}
+	var logged string
+	for !s.Tier.Image().Bucket.Restored {
+		err := r.try(ctx)
+		if isFinal(err) {
+			return fmt.Errorf("--restore=%s: %w", s.Settings.Restore, err)
 		}
-		if err == nil {
-			err = s.restoreCluster(ctx, m)
-		}
-		for _, final := range []error{errNotEmpty, remote.ErrNoBackup, tier.ErrForeign, bucket.ErrRefused} {
-			if errors.Is(err, final) {
-				return fmt.Errorf("--restore=%s: %w", s.Settings.Restore, err)
-			}
-		}
-		if stage("the restore, which needs all nodes, each with --restore"); err != nil && err.Error() != said {
-			said = err.Error()
+		waitsFor("the restore, which needs all nodes, each with --restore")
+		if err != nil && err.Error() != logged {
+			logged = err.Error()
 			s.log.Warn("the restore fails; it is tried again", "error", err)
 		}
 		if err := clock.Sleep(ctx, s.clock, s.Tier.Tick/4); err != nil {
@@ -55,191 +45,139 @@ func (s *Service) Restore(ctx context.Context, stage func(string)) error {
 	return nil
 }
 
-func (s *Service) source(foreign bool) bucket.Store {
-	if foreign {
-		return s.Tier.Foreign.Store()
-	}
-	return s.store
+// isFinal reports whether a restore that has failed with err would fail again.
+func isFinal(err error) bool {
+	return errors.Is(err, errNotEmpty) || errors.Is(err, remote.ErrNoBackup) ||
+		errors.Is(err, tier.ErrForeign) || errors.Is(err, bucket.ErrRefused)
 }
 
-// restoreCluster restores the metadata, if this node leads them and knows the racks of all nodes.
-func (s *Service) restoreCluster(ctx context.Context, m *remote.Manifest) error {
-	img := s.Tier.Image()
+// clusterRestore is the state of one call of Restore.
+type clusterRestore struct {
+	*Service
+	foreign bool             // the backup is in the bucket of --restore-from
+	from    *remote.Manifest // nil until it is read
+}
+
+// try restores the metadata if this node is the one to do that. Every node reads the manifest, so
+// that all of them report a wrong name.
+func (r *clusterRestore) try(ctx context.Context) error {
+	if r.from == nil {
+		m, err := remote.ManifestOf(ctx, r.source(), r.Settings.Restore)
+		if err != nil {
+			return err
+		}
+		r.from = &m
+	}
+	ready, err := readyToRestore(r.Tier.Image(), r.Controller.Leads())
+	if err != nil || !ready {
+		return err
+	}
+	return r.restoreMetadata(ctx)
+}
+
+// source returns the store that has the backup.
+func (r *clusterRestore) source() bucket.Store {
+	if r.foreign {
+		return r.Tier.Foreign.Store()
+	}
+	return r.store
+}
+
+// readyToRestore reports whether a node restores the metadata now. It must lead them, and all nodes
+// must have registered, because their racks decide where the replicas go. A cluster that has
+// topics of its own is never restored.
+func readyToRestore(img *metadata.Image, leads bool) (bool, error) {
+	if img.Bucket.Restored {
+		return false, nil
+	}
 	for _, t := range img.Topics.All() {
-		if t.Origin == nil && !img.Bucket.Restored {
-			return errNotEmpty
+		if t.Origin == nil {
+			return false, errNotEmpty
 		}
 	}
 	for _, n := range img.Nodes {
-		if n.KafkaHost == "" || !s.Controller.Leads() || img.Bucket.Restored {
-			return nil
+		if n.KafkaHost == "" {
+			return false, nil
 		}
 	}
-	if err := s.claim(ctx, s.Settings.TakeOver); err != nil {
-		return err
-	}
-	if err := s.inherit(ctx); err != nil {
-		return err
-	}
-	topics, err := s.newTopics(ctx, m.Topics, s.Settings.Restore == remote.Newest, s.Tier.Foreign != nil)
-	if err != nil {
-		return err
-	}
-	for i := range topics {
-		topics[i].KeepID = true // Groups know their topics by id.
-	}
-	for some := range slices.Chunk(topics, 1000) {
-		for _, r := range s.Controller.CreateTopics(ctx, some, false) {
-			if r.Err != nil && !errors.Is(r.Err, controller.ErrTopicExists) {
-				return r.Err
-			}
-		}
-	}
-	if err = s.Controller.UseBucket(ctx, m.Image); err == nil {
-		s.log.Info("the metadata are restored; the partitions follow", "backup", s.Settings.Restore, "topics", len(topics))
-	}
-	return err
+	return leads, nil
 }
 
-// inherit ends the backups that the bucket's last owner was making. This cluster would complete
-// them with other records than they were meant to have. It takes the scheduled ones out of the
-// rotation, because they may have records that this cluster lacks.
-func (s *Service) inherit(ctx context.Context) error {
-	all, _, err := remote.ListBackups(ctx, s.store)
-	for _, b := range all {
-		if err == nil && b.State == remote.Begun {
-			err = s.mark(ctx, b, remote.Failed, "its cluster was taken over")
-		} else if err == nil && b.State == remote.Done && !b.Kept && strings.HasPrefix(b.Name, scheduled) {
-			err = remote.Put(ctx, s.store, b.Key(remote.Kept), nil)
-		}
+// restoreMetadata claims the bucket, creates the topics, and then installs the other metadata,
+// which ends the restore. Each step may be repeated.
+func (r *clusterRestore) restoreMetadata(ctx context.Context) error {
+	if err := r.claim(ctx, r.Settings.TakeOver); err != nil {
+		return err
 	}
-	return err
-}
-
-// newTopics returns the requests that restore topics: from their pins, or from their newest lists.
-func (s *Service) newTopics(ctx context.Context, all []remote.Topic, newest, foreign bool) (out []controller.NewTopic, err error) {
-	if newest {
-		if err := s.findNewest(ctx, s.source(foreign), all); err != nil {
-			return nil, err
-		}
+	if err := r.inheritBackups(ctx); err != nil {
+		return err
 	}
-	for _, t := range all {
-		origin, configs := &metadata.Origin{Topic: t.ID, Foreign: foreign}, map[string]string{}
-		maps.Copy(configs, t.Configs)
-		for _, pin := range t.Partitions {
-			origin.Lists, origin.Term = append(origin.Lists, pin.Name), max(origin.Term, pin.Term+metadata.RecoveryGap)
-			if pin.Tiered { // The config may be older than the list, and would delete its records.
-				configs[config.RemoteEnable] = "true"
-			}
-		}
-		out = append(out, controller.NewTopic{
-			Name: t.Name, Partitions: int32(len(t.Partitions)), ReplicationFactor: int16(min(t.Replication, len(s.Tier.Image().Nodes))), Configs: configs, Origin: origin,
-		})
-	}
-	return out, nil
-}
-
-// findNewest sets the pins of all partitions that have none to their newest lists.
-func (s *Service) findNewest(ctx context.Context, from bucket.Store, all []remote.Topic) error {
-	var folders []remote.Folder
-	var pins []*remote.Pin
-	for _, t := range all {
-		for i, pin := range t.Partitions {
-			if pin.Name == "" {
-				folders, pins = append(folders, remote.FolderOf(t.ID, int32(i))), append(pins, &t.Partitions[i])
-			}
-		}
-	}
-	return remote.Parallel(s.clock, len(pins), lookups, func(i int) error {
-		version, err := remote.Highest(ctx, from, folders[i].Key(remote.Lists))
-		if version == 0 {
+	if r.Settings.Restore == remote.Newest {
+		if err := r.useNewestLists(ctx, r.source(), r.from.Topics); err != nil {
 			return err
 		}
-		name := remote.Lists + remote.Numbered(version)
-		saved, err := remote.Get[remote.Saved](ctx, from, folders[i].Key(name))
-		if err == nil {
-			*pins[i] = saved.Pin(name)
-		}
+	}
+	if err := r.createTopics(ctx); err != nil {
 		return err
-	})
+	}
+	if err := r.Controller.UseBucket(ctx, r.from.Image); err != nil {
+		return err
+	}
+	r.log.Info("the metadata are restored; the partitions follow",
+		"backup", r.Settings.Restore, "topics", len(r.from.Topics))
+	return nil
 }
 
-// restoreTopic creates a topic that gets the records of one in a backup, or of a deleted one.
-func (s *Service) restoreTopic(ctx context.Context, o remote.Order) error {
-	name := cmp.Or(o.As, o.Restore)
-	img, err := s.Controller.Read(ctx)
+// createTopics creates those topics of the manifest that an earlier try has not created.
+func (r *clusterRestore) createTopics(ctx context.Context) error {
+	var topics []controller.NewTopic
+	for _, t := range r.from.Topics {
+		topic := restoredTopic(t, r.foreign, len(r.Tier.Image().Nodes))
+		topic.KeepID = true // Groups know their topics by id.
+		topics = append(topics, topic)
+	}
+	for some := range slices.Chunk(topics, topicsPerCommand) {
+		for _, result := range r.Controller.CreateTopics(ctx, some, false) {
+			if result.Err != nil && !errors.Is(result.Err, controller.ErrTopicExists) {
+				return result.Err
+			}
+		}
+	}
+	return nil
+}
+
+// decideInheritance returns the state that a restored cluster gives a backup of the bucket's last
+// owner, or "" to leave it alone.
+//
+// A backup that has only begun fails, because this cluster would complete it with other records
+// than it was meant to have. A scheduled one leaves the rotation, because it may have records that
+// this cluster lacks.
+func decideInheritance(b remote.Backup) remote.State {
 	switch {
-	case err != nil:
-		return err
-	case metadata.IsInternal(name), name == metadata.SchemasTopic:
-		return fmt.Errorf("%s is restored only with its cluster: choose another name with --as", name)
-	case img.Topics.At(name) != nil:
-		return fmt.Errorf("topic %q exists: delete it, or choose another name with --as", name)
+	case b.State == remote.Begun:
+		return remote.Failed
+	case inRotation(b):
+		return remote.Kept
 	}
-	t, err := s.findTopic(ctx, img, o)
-	if err != nil {
-		return err
-	}
-	t.Configs = maps.Collect(maps.All(t.Configs))
-	maps.Copy(t.Configs, o.Configs)
-	topics, err := s.newTopics(ctx, []remote.Topic{t}, o.From == "" || o.From == remote.Newest, false)
-	if err != nil {
-		return err
-	}
-	tiered := slices.ContainsFunc(t.Partitions, func(p remote.Pin) bool { return p.Tiered })
-	switch _, given := o.Configs[config.RemoteEnable]; {
-	case o.From == remote.Newest && !slices.ContainsFunc(t.Partitions, func(p remote.Pin) bool { return p.Bytes > 0 }):
-		return fmt.Errorf("the newest state in the bucket has no records of %q: name a backup with --from", o.Restore)
-	case tiered && (given && !metadata.Tiered(o.Configs) || strings.Contains(o.Configs["cleanup.policy"], "compact")):
-		return fmt.Errorf("%q is restored with its records in the bucket, so it stays tiered and can't become compacted: leave that config out", o.Restore)
-	}
-	topics[0].Name = name
-	return s.Controller.CreateTopics(ctx, topics, false)[0].Err
+	return ""
 }
 
-func (s *Service) findTopic(ctx context.Context, img *metadata.Image, o remote.Order) (remote.Topic, error) {
-	m, err := remote.ManifestOf(ctx, s.store, cmp.Or(o.From, remote.Newest))
+// inheritBackups applies decideInheritance to all backups in the cluster's own bucket.
+func (s *Service) inheritBackups(ctx context.Context) error {
+	all, _, err := remote.ListBackups(ctx, s.store)
 	if err != nil {
-		return remote.Topic{}, err
-	}
-	if o.From == "" {
-		return s.findDeleted(ctx, o.Restore, slices.DeleteFunc(m.Topics, func(t remote.Topic) bool {
-			return !metadata.Tiered(t.Configs) || img.TopicsByID.At(t.ID) != nil
-		}))
-	}
-	for _, t := range m.Topics {
-		if t.Name == o.Restore {
-			return t, nil
-		}
-	}
-	return remote.Topic{}, fmt.Errorf("backup %q has no topic %.250q", o.From, o.Restore)
-}
-
-// findDeleted returns the only deleted topic with a name or an id. The recent ones may have no note
-// yet.
-func (s *Service) findDeleted(ctx context.Context, name string, recent []remote.Topic) (found remote.Topic, err error) {
-	now, choices := s.clock.Now(), map[string]string{}
-	consider := func(t remote.Topic, at time.Time) {
-		if id := t.ID.String(); t.Name != "" && (t.Name == name || id == name) && now.Sub(at) < s.Tier.Regret-s.Tier.Grace {
-			found, choices[id] = t, at.UTC().Format(time.RFC3339)+" "+id
-		}
-	}
-	for _, t := range recent {
-		consider(t, now)
-	}
-	err = bucket.Each(ctx, s.store, remote.DeletedTopics, func(key string) error {
-		note, err := remote.Get[remote.Deleted](ctx, s.store, remote.DeletedTopics+key)
-		consider(note.Topic, note.At)
 		return err
-	})
-	switch {
-	case err != nil:
-		return found, err
-	case len(choices) == 0:
-		return found, fmt.Errorf("no tiered topic %.250q was deleted in the last seven days: name a backup with --from", name)
-	case len(choices) > 1:
-		return found, fmt.Errorf("several topics named %s were deleted: choose one with `chronik topic restore ID --as %[1]s`; the times of their deletion or last restore, and their ids: %s",
-			name, strings.Join(slices.Sorted(maps.Values(choices)), ", "))
 	}
-	return found, s.noteDeleted(ctx, found) // Its objects stay for the copy.
+	for _, b := range all {
+		switch decideInheritance(b) {
+		case remote.Failed:
+			err = s.mark(ctx, b, remote.Failed, "its cluster was taken over")
+		case remote.Kept:
+			err = remote.Put(ctx, s.store, b.Key(remote.Kept), nil)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,34 +15,35 @@ import (
 	"github.com/chronik-go/chronik/internal/tier"
 )
 
-// Method is the call between nodes that carries a Question and its Report, in JSON.
+// Method is the call between nodes that carries a Request and its Report, in JSON.
 const Method uint16 = 0x1201
 
-// Question asks a node for its Report or, with Look, to look at the bucket.
-type Question struct {
+// Request asks a node for its Report.
+type Request struct {
 	remote.Query
-	Look bool
+	// Refresh asks it to refresh its tier.BucketState instead. The report is then empty.
+	Refresh bool `json:"Look"`
 }
 
 // Report is one node's part of a remote.Status.
 type Report struct {
 	remote.Usage
-	Running remote.Backup
+	Running remote.Backup // the backup that the node is making, or zero
 }
 
 // askTimeout bounds the wait for the nodes' answers.
 const askTimeout = 3 * time.Second
 
-// Answer answers a question on this node.
-func (s *Service) Answer(ctx context.Context, q Question) (Report, error) {
-	if q.Look {
-		s.Tier.Look(ctx)
+// Handle answers a request on this node.
+func (s *Service) Handle(ctx context.Context, req Request) (Report, error) {
+	if req.Refresh {
+		s.Tier.Refresh(ctx)
 		return Report{}, nil
 	}
-	return s.Report(q.Query), nil
+	return s.Report(req.Query), nil
 }
 
-// Report returns this node's report.
+// Report returns this node's report. One about a topic has nothing about the cluster's duties.
 func (s *Service) Report(q remote.Query) Report {
 	r := Report{Usage: s.Tier.Usage(q)}
 	if q.Topic != "" {
@@ -49,47 +51,55 @@ func (s *Service) Report(q remote.Query) Report {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, duty := range slices.Sorted(maps.Keys(s.failures)) {
-		if err := s.failures[duty]; err != nil {
-			r.Add(remote.Usage{Problems: []string{duty + ": " + err.Error()}})
+	for _, name := range slices.Sorted(maps.Keys(s.failures)) {
+		if err := s.failures[name]; err != nil {
+			r.Add(remote.Usage{Problems: []string{name + ": " + err.Error()}})
 		}
 	}
 	r.Running = s.running
 	return r
 }
 
-// WithoutBucket is Answer for a node without a Service.
-func WithoutBucket(node int32) func(context.Context, Question) (Report, error) {
-	return func(_ context.Context, q Question) (r Report, _ error) {
-		r.Topic = q.Topic
-		r.Problems = []string{fmt.Sprintf("node %d has no bucket: start it with the --remote-url of the others", node)}
-		return r, nil
+// WithoutBucket returns what takes the place of Handle on a node without a Service.
+func WithoutBucket(node int32) func(context.Context, Request) (Report, error) {
+	return func(_ context.Context, req Request) (Report, error) {
+		problem := fmt.Sprintf("node %d has no bucket: start it with the --remote-url of the others", node)
+		return Report{Usage: remote.Usage{Topic: req.Topic, Problems: []string{problem}}}, nil
 	}
 }
 
-// ask asks all nodes. The reports of those that do not answer are zero.
-func (s *Service) ask(ctx context.Context, q Question) []Report {
+// askAll sends a request to all nodes. The reports of those that do not answer are zero.
+func (s *Service) askAll(ctx context.Context, req Request) []Report {
 	ctx, cancel := clock.WithTimeout(ctx, s.clock, askTimeout)
 	defer cancel()
 	nodes := slices.Sorted(maps.Keys(s.Tier.Image().Nodes))
-	g, all := clock.Group{Clock: s.clock}, make([]Report, len(nodes))
+	reports := make([]Report, len(nodes))
+	g := clock.Group{Clock: s.clock}
 	for i, node := range nodes {
 		if s.Live(node) {
-			g.Go(func() { all[i], _ = tier.Call(ctx, s.Tier, node, Method, q, s.Answer) })
+			g.Go(func() { reports[i], _ = tier.Call(ctx, s.Tier, node, Method, req, s.Handle) })
 		}
 	}
 	g.Wait()
-	return all
+	return reports
 }
+
+// refreshAll tells all nodes that the bucket's owner or backups have changed. A node that misses
+// this finds the change with its next regular refresh.
+func (s *Service) refreshAll(ctx context.Context) { s.askAll(ctx, Request{Refresh: true}) }
 
 // Status implements broker.Backups. It asks the nodes, and not the store.
 func (s *Service) Status(ctx context.Context, q remote.Query) remote.Status {
-	st := remote.Status{Backups: append([]remote.Backup{}, s.Tier.Sight().Backups...), Interval: s.Number(config.BackupInterval)}
-	if seen := s.Tier.Sight(); seen.Owner.Life == 0 && seen.Err != tier.ErrUnclaimed {
-		st.Unlisted = fmt.Sprint(seen.Err)
+	state := s.Tier.BucketState()
+	st := remote.Status{
+		Usage:    remote.Usage{Topic: q.Topic},
+		Backups:  append([]remote.Backup{}, state.Backups...), // never nil, so that the JSON has a list
+		Interval: s.Number(config.BackupInterval),
 	}
-	st.Topic = q.Topic
-	for _, r := range s.ask(ctx, Question{Query: q}) {
+	if neverRead := state.Owner.Epoch == 0; neverRead && !errors.Is(state.Err, tier.ErrUnclaimed) {
+		st.Unlisted = fmt.Sprint(state.Err)
+	}
+	for _, r := range s.askAll(ctx, Request{Query: q}) {
 		st.Add(r.Answering(q))
 		for i, b := range st.Backups {
 			if b.State == remote.Begun && b.ID() == r.Running.ID() {
@@ -97,15 +107,21 @@ func (s *Service) Status(ctx context.Context, q remote.Query) remote.Status {
 			}
 		}
 	}
-	st.Restoring = max(st.Restoring, unsettled(s.Tier.Image()))
+	st.Restoring = max(st.Restoring, restoringPartitions(s.Tier.Image()))
 	return st
 }
 
-// unsettled counts the partitions of a restored cluster that take no records yet.
-func unsettled(img *metadata.Image) (n int) {
+// restoreRuns reports whether any partition of the cluster is being restored.
+func (s *Service) restoreRuns(ctx context.Context) bool {
+	return s.Status(ctx, remote.Query{}).Restoring > 0
+}
+
+// restoringPartitions counts the partitions of a restored cluster that take no records yet.
+func restoringPartitions(img *metadata.Image) int {
 	if img.PendingRecoveries == 0 {
 		return 0
 	}
+	n := 0
 	for _, ref := range img.Groups.All() {
 		if ref.Partition.Recovery.Stage == metadata.Restoring {
 			n++

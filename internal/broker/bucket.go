@@ -16,7 +16,7 @@ import (
 // Backups answers the requests of Chronik's own tools about the bucket (remote.Tag).
 type Backups interface {
 	Status(ctx context.Context, q remote.Query) remote.Status
-	Carry(ctx context.Context, o remote.Order) error
+	Execute(ctx context.Context, o remote.Command) error
 }
 
 // describeBucket adds the bucket's status to the tags of an answer, if there is a bucket.
@@ -36,7 +36,7 @@ func carryOrder(b *Broker, ctx context.Context, rc *RequestContext, from, to *km
 		if tag != remote.Tag {
 			return
 		}
-		var o remote.Order
+		var o remote.Command
 		err := cmp.Or(b.mayCluster(rc, auth.Alter), json.Unmarshal(text, &o))
 		if err == nil && b.cfg.Backups == nil {
 			err = errors.New("the cluster has no bucket: start all nodes with --remote-url")
@@ -44,7 +44,7 @@ func carryOrder(b *Broker, ctx context.Context, rc *RequestContext, from, to *km
 		if err == nil {
 			ctx, cancel := b.adminContext(ctx, 0)
 			defer cancel()
-			err = b.cfg.Backups.Carry(ctx, o)
+			err = b.cfg.Backups.Execute(ctx, o)
 		}
 		var result remote.Result
 		if log := (changeLog{b: b, rc: rc}); err != nil {

@@ -16,7 +16,7 @@ type countedOrders struct{ atomic.Int32 }
 
 func (*countedOrders) Status(context.Context, remote.Query) remote.Status { return remote.Status{} }
 
-func (c *countedOrders) Carry(context.Context, remote.Order) error {
+func (c *countedOrders) Execute(context.Context, remote.Command) error {
 	c.Add(1)
 	return nil
 }

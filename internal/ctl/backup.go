@@ -30,16 +30,16 @@ func backupCommand() *cobra.Command {
 	return connected(cmd, o)
 }
 
-// order gives the cluster an order. It then calls done until that says so, or has failed for twice
+// executeAndWait sends the cluster a command. It then calls done until that says so, or has failed for twice
 // --timeout.
-func (o *options) order(cmd *cobra.Command, what remote.Order, done func(context.Context, *session) (bool, error)) error {
+func (o *options) executeAndWait(cmd *cobra.Command, what remote.Command, done func(context.Context, *session) (bool, error)) error {
 	s, ctx, end, err := o.open(cmd, true, kgo.RequestTimeoutOverhead(min(max(o.timeout, 10*time.Second), 15*time.Minute)))
 	if err != nil {
 		return err
 	}
 	defer end()
 	limited, cancel := context.WithTimeout(ctx, o.timeout)
-	err = s.Order(limited, what)
+	err = s.Execute(limited, what)
 	if cancel(); err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func backupCreate(o *options) *cobra.Command {
 			if err := remote.CheckBackupName(args[0]); err != nil {
 				return err
 			}
-			return o.order(cmd, remote.Order{Create: args[0]}, func(ctx context.Context, s *session) (bool, error) {
+			return o.executeAndWait(cmd, remote.Command{Create: args[0]}, func(ctx context.Context, s *session) (bool, error) {
 				if !wait {
 					fmt.Fprintf(s.errs, "backup %s has begun; chronik backup list shows when it is done\n", args[0])
 					return true, nil
@@ -228,7 +228,7 @@ func backupDelete(o *options) *cobra.Command {
 				fmt.Fprintf(s.errs, "backup %s would be deleted\n", args[0])
 				return errNotExecuted
 			}
-			err := s.Order(ctx, remote.Order{Delete: args[0]})
+			err := s.Execute(ctx, remote.Command{Delete: args[0]})
 			if err == nil {
 				fmt.Fprintf(s.errs, "%s deleted\n", args[0])
 			}
@@ -239,7 +239,7 @@ func backupDelete(o *options) *cobra.Command {
 }
 
 func topicRestore(o *options) *cobra.Command {
-	var what remote.Order
+	var what remote.Command
 	var configs []string
 	var wait bool
 	cmd := &cobra.Command{Use: "restore TOPIC", Short: "Bring a topic back from a backup, or a tiered one that was deleted in the last seven days", Args: cobra.ExactArgs(1),
@@ -257,7 +257,7 @@ func topicRestore(o *options) *cobra.Command {
 			}
 			name := cmp.Or(what.As, what.Restore)
 			_, warned := what.Configs["retention.ms"]
-			return o.order(cmd, what, func(ctx context.Context, s *session) (bool, error) {
+			return o.executeAndWait(cmd, what, func(ctx context.Context, s *session) (bool, error) {
 				if !warned {
 					s.note("the topic's retention deletes restored records that have grown too old; a restore with -c retention.ms=-1 keeps them")
 					warned = true

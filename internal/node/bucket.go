@@ -88,7 +88,7 @@ func (t *tiers) forPartitions(c *Core) *partition.Bucket {
 	}
 	return &partition.Bucket{
 		Cache:  t.caches[0],
-		Usable: func() bool { return t.tier.Sight().Err == nil },
+		Usable: func() bool { return t.tier.BucketState().Err == nil },
 		Tight:  func() bool { return c.space.Room(tightDisk*cmp.Or(c.tune.Reserve, diskspace.Reserve), false) != nil },
 		Restored: func() {
 			c.coordinator.Wake()
@@ -166,9 +166,9 @@ func (t *tiers) handleCall(ctx context.Context, node int32, method uint16, body 
 	case t == nil:
 		return nil, errors.New("the node was started without --remote-url")
 	case method == backup.Method:
-		return tier.Serve(ctx, body, t.backups.Answer)
+		return tier.Serve(ctx, body, t.backups.Handle)
 	}
-	return tier.Serve(ctx, body, t.tier.Answer)
+	return tier.Serve(ctx, body, t.tier.Handle)
 }
 
 func (t *tiers) close() {
@@ -189,7 +189,7 @@ func (c *Core) registerBucket(reg prometheus.Registerer) {
 		metrics{reg: reg}.gauge(name, help, func() float64 {
 			return float64(of(last.get(c.env.Clock, time.Second, func() (st remote.Status) {
 				if t != nil {
-					st = remote.Status{Usage: t.backups.Report(remote.Query{}).Usage, Backups: t.tier.Sight().Backups, Interval: c.configs.number(config.BackupInterval)}
+					st = remote.Status{Usage: t.backups.Report(remote.Query{}).Usage, Backups: t.tier.BucketState().Backups, Interval: c.configs.number(config.BackupInterval)}
 				}
 				return st
 			})))

@@ -33,8 +33,8 @@ func (s *Cluster) DescribeTopicInBucket(ctx context.Context, topic string) (remo
 	return st.Answering(q), nil
 }
 
-// Order has the cluster begin or delete a backup, or restore a topic.
-func (s *Cluster) Order(ctx context.Context, o remote.Order) error {
+// Execute has the cluster begin or delete a backup, or restore a topic.
+func (s *Cluster) Execute(ctx context.Context, o remote.Command) error {
 	result, err := orderTagged[remote.Result](ctx, s, remote.Tag, o, ErrNoBucket)
 	if err == nil && result.Error != "" {
 		err = errors.New(result.Error)

@@ -107,7 +107,7 @@ func DescribeBackups(ctx context.Context, s bucket.Store) ([]Backup, error) {
 // CheckUsed returns an error that matches ErrNoBackup if a bucket has no claim.
 func CheckUsed(ctx context.Context, s bucket.Store) error {
 	owner, _, err := OwnerOf(ctx, s)
-	if err == nil && owner.Life == 0 {
+	if err == nil && owner.Epoch == 0 {
 		err = fmt.Errorf("%w: no cluster has used this bucket and prefix; check the URL", ErrNoBackup)
 	}
 	return err

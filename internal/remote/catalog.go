@@ -82,35 +82,35 @@ func PinName(backup string, version int64) string {
 	return fmt.Sprintf("%s%s.%x", Pins, backup, version)
 }
 
-// Owner is a cluster's claim to a bucket. A restored cluster takes it over with the next life.
+// Owner is a cluster's claim to a bucket. A restored cluster takes it over with the next epoch.
 type Owner struct {
-	Life    int64
+	Epoch   int64 `json:"Life"`
 	Cluster string
 }
 
 const ownerForm = "%06d-%s"
 
 // Key returns the key of the claim.
-func (o Owner) Key() string { return Owners + fmt.Sprintf(ownerForm, o.Life, o.Cluster) }
+func (o Owner) Key() string { return Owners + fmt.Sprintf(ownerForm, o.Epoch, o.Cluster) }
 
-// FirstVersion is above the versions of all lists of earlier lives.
-func (o Owner) FirstVersion() int64 { return o.Life << 44 }
+// FirstVersion is above the versions of all lists of earlier epochs.
+func (o Owner) FirstVersion() int64 { return o.Epoch << 44 }
 
 // Runs begins the names, in Owners, with which the processes of a data directory show that they
 // run.
-func (o Owner) Runs(dir uuid.UUID) string { return fmt.Sprintf("run-%d-%s-", o.Life, dir) }
+func (o Owner) Runs(dir uuid.UUID) string { return fmt.Sprintf("run-%d-%s-", o.Epoch, dir) }
 
 // Copied is the name, in Owners, of the note that a copy of the cluster has used the bucket.
-func (o Owner) Copied() string { return fmt.Sprintf("copied-%d", o.Life) }
+func (o Owner) Copied() string { return fmt.Sprintf("copied-%d", o.Epoch) }
 
-// OwnerOf returns the claim with the highest life, or zero, and all names in Owners. If clusters
-// have claimed that life at the same time, Cluster names them all, so that none is the owner.
+// OwnerOf returns the claim with the highest epoch, or zero, and all names in Owners. If clusters
+// have claimed that epoch at the same time, Cluster names them all, so that none is the owner.
 func OwnerOf(ctx context.Context, s bucket.Store) (last Owner, names []string, err error) {
 	names, err = bucket.Names(ctx, s, Owners)
 	for _, name := range names {
 		var o Owner
-		if _, err := fmt.Sscanf(name, ownerForm, &o.Life, &o.Cluster); err == nil {
-			if o.Life == last.Life {
+		if _, err := fmt.Sscanf(name, ownerForm, &o.Epoch, &o.Cluster); err == nil {
+			if o.Epoch == last.Epoch {
 				o.Cluster += " and " + last.Cluster
 			}
 			last = o

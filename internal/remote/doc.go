@@ -1,9 +1,9 @@
 // Package remote defines what a cluster keeps in its bucket, and reads it. It needs no node, so the
 // command line uses it too. docs/internals/bucket.md gives the rules for writing and deleting.
 //
-//	owner/LIFE-CLUSTER          the cluster with the highest life may write (Owner)
-//	owner/run-LIFE-DIR-NONCE    the process that runs on a data directory (Owner.Runs)
-//	owner/copied-LIFE           two processes have run on one, or its copy, so none may write
+//	owner/EPOCH-CLUSTER         the cluster with the highest epoch may write (Owner)
+//	owner/run-EPOCH-DIR-NONCE   the process that runs on a data directory (Owner.Runs)
+//	owner/copied-EPOCH          two processes have run on one, or its copy, so none may write
 //	images/NUMBER               the metadata, for a restore without a backup (Manifest)
 //	backups/ID.begun            a backup exists while this does (Backup)
 //	backups/ID.done-BYTES       its Manifest; ID.failed has the reason in its place

@@ -42,7 +42,7 @@ func requireGolden(t *testing.T, name, got string) {
 func TestDocumentsKeepTheirKeysAndBytes(t *testing.T) {
 	id := uuid.MustParse("00112233-4455-6677-8899-aabbccddeeff")
 	at := time.UnixMilli(1_700_000_000_123).UTC()
-	owner := Owner{Life: 2, Cluster: "c"}
+	owner := Owner{Epoch: 2, Cluster: "c"}
 	backup := Backup{Name: "b", Began: at, Bytes: 9}
 	folder := FolderOf(id, 3)
 	object := Object{From: 1, To: 9, Version: 26, Nonce: 27, Bytes: 5, Sum: 6, Newest: 7, Aged: 8, TailBytes: 9, TailCRC: 10}
@@ -86,8 +86,8 @@ func TestTheMessagesOfToolsKeepTheirJSON(t *testing.T) {
 	var got strings.Builder
 	for _, v := range []any{
 		Tag,
-		Order{},
-		Order{Create: "c", Delete: "d", Restore: "r", From: "f", As: "a", Configs: map[string]string{"k": "v"}},
+		Command{},
+		Command{Create: "c", Delete: "d", Restore: "r", From: "f", As: "a", Configs: map[string]string{"k": "v"}},
 		Result{},
 		Result{Error: "e"},
 		Status{},

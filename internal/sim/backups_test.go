@@ -16,7 +16,7 @@ import (
 func TestAnHeirDoesNotCompleteTheBackupOfALostCluster(t *testing.T) {
 	s := newTiered(t, 1, []int32{1})
 	s.write(5)
-	s.must(s.order(remote.Order{Create: "monday"}))
+	s.must(s.execute(remote.Command{Create: "monday"}))
 	s.says("State:done")
 	s.write(5)
 	s.must(remote.Put(t.Context(), s.store, remote.Backup{Name: "tuesday", Began: s.w.Clock.Now()}.Key(remote.Begun), nil))
@@ -54,10 +54,10 @@ func TestADeletedTopicIsNotHiddenByALaterOneOfItsName(t *testing.T) {
 	remove()
 	s.must(s.Topic("t", 1, 1, ""))
 	remove()
-	if err := s.order(remote.Order{Restore: "t"}); !strings.Contains(fmt.Sprint(err), id) {
+	if err := s.execute(remote.Command{Restore: "t"}); !strings.Contains(fmt.Sprint(err), id) {
 		t.Fatalf("a name of two topics: %v", err)
 	}
-	s.must(s.order(remote.Order{Restore: id, As: "t"}))
+	s.must(s.execute(remote.Command{Restore: id, As: "t"}))
 	s.must(s.Run(3 * time.Second))
 	s.readsFrom(0)
 }
@@ -76,13 +76,13 @@ func TestARestoreThatCannotGiveWhatWasAskedForIsRefused(t *testing.T) {
 	s := newTiered(t, 1, []int32{1})
 	s.must(s.Topic("plain", 1, 1, ""))
 	s.upload(5)
-	for want, o := range map[string]remote.Order{
+	for want, o := range map[string]remote.Command{
 		"has no records":         {Restore: "plain"},
 		"can't become compacted": {Restore: "t", Configs: map[string]string{"cleanup.policy": "compact"}},
 		"stays tiered":           {Restore: "t", Configs: map[string]string{config.RemoteEnable: "false"}},
 	} {
 		o.From, o.As = remote.Newest, "u"
-		if err := s.order(o); !strings.Contains(fmt.Sprint(err), want) {
+		if err := s.execute(o); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%+v: %v", o, err)
 		}
 	}

@@ -28,7 +28,7 @@ func (s tiered) trim(before int64) {
 // backUp makes the cluster's first backup.
 func (s tiered) backUp(name string) {
 	s.t.Helper()
-	s.must(s.order(remote.Order{Create: name}))
+	s.must(s.execute(remote.Command{Create: name}))
 	s.says("State:done")
 }
 
@@ -97,7 +97,7 @@ func TestALostPageIsWrittenAgain(t *testing.T) {
 	s.upload(80)
 	pages := s.keys(remote.Pages)
 	s.lose(pages[len(pages)-1])
-	s.must(s.order(remote.Order{Create: "b"}))
+	s.must(s.execute(remote.Command{Create: "b"}))
 	s.says("State:done")
 	s.must(s.set("local.retention.bytes", "0"))
 	s.must(s.Run(5 * time.Second))
@@ -128,7 +128,7 @@ func TestARestoreServesTheRecordsAroundAMissingObject(t *testing.T) {
 	key := s.keys(remote.Records)[1]
 	data := s.store.Objects[key]
 	o := s.loseSecondObject()
-	s.must(s.order(remote.Order{Restore: "t", From: "b"}))
+	s.must(s.execute(remote.Command{Restore: "t", From: "b"}))
 	s.must(s.Run(3 * time.Second))
 	s.says(fmt.Sprintf("--before %d ", o.To))
 	first, _ := s.fetch(0)
@@ -141,7 +141,7 @@ func TestARestoreServesTheRecordsAroundAMissingObject(t *testing.T) {
 	s.must(s.Run(10 * time.Second))
 	s.says("restore it again")
 	s.ask(&kmsg.DeleteTopicsRequest{TimeoutMillis: 1000, TopicNames: []string{"t"}}, 4)
-	s.must(s.order(remote.Order{Restore: "t", From: "b"}))
+	s.must(s.execute(remote.Command{Restore: "t", From: "b"}))
 	s.must(s.Run(3 * time.Second))
 	s.readsFrom(0)
 }
@@ -157,6 +157,6 @@ func TestABackupKeepsItsObjectsWithoutItsPin(t *testing.T) {
 	if s.must(s.Run(10 * time.Second)); !slices.Equal(had, s.keys(remote.Records)) {
 		t.Errorf("the bucket had %v, and has %v", had, s.keys(remote.Records))
 	}
-	s.must(s.order(remote.Order{Delete: "b"}))
+	s.must(s.execute(remote.Command{Delete: "b"}))
 	s.empties(remote.Records)
 }

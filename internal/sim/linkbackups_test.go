@@ -37,14 +37,14 @@ func TestABackupDoesNotWaitForATransactionOfALostSource(t *testing.T) {
 
 // restoreCopy backs the topic "t" up, and restores it as "u".
 func (l *linked) restoreCopy() {
-	l.until(func() error { return l.Order(remote.Order{Create: "b"}) })
+	l.until(func() error { return l.Execute(remote.Command{Create: "b"}) })
 	l.until(func() error {
 		if all, _, _ := remote.ListBackups(context.Background(), l.w.Config.Store); len(all) != 1 || all[0].State != remote.Done {
 			return fmt.Errorf("the backups are %+v", all)
 		}
 		return nil
 	})
-	l.until(func() error { return l.Order(remote.Order{Restore: "t", From: "b", As: "u"}) })
+	l.until(func() error { return l.Execute(remote.Command{Restore: "t", From: "b", As: "u"}) })
 }
 
 func TestARestoredTieredMirrorHidesItsFillers(t *testing.T) {

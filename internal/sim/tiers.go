@@ -45,7 +45,7 @@ type tiers struct {
 func withStore(cfg *engine.Config, r *rand.Rand, objects map[string][]byte, settings config.Remote) {
 	limits := tier.Limits{
 		ObjectBytes: engine.Pick[int64](r, 8<<10, 16<<10, 64<<10), ChunkBytes: engine.Pick[int64](r, 2<<10, 8<<10), Fanout: engine.Pick(r, 2, 4, 64),
-		Tick: 100 * ms, Check: 500 * ms, Grace: engine.Pick(r, 100*ms, 400*ms), Regret: time.Minute,
+		Tick: 100 * ms, Check: 500 * ms, Grace: engine.Pick(r, 100*ms, 400*ms), DeleteDelay: time.Minute,
 	}
 	limits.Memory = engine.Pick[int64](r, 2, 8) * limits.ObjectBytes
 	interval, memory := engine.Pick(r, 300*ms, 2*time.Second), engine.Pick[int64](r, 512<<10, 8<<20)

@@ -9,80 +9,90 @@ import (
 	"github.com/chronik-go/chronik/internal/remote"
 )
 
-// Method is the call between nodes that carries a Question and its Answer, in JSON.
+// Method is the call between nodes that carries a Request and its Response, in JSON.
 const Method uint16 = 0x1200
 
-// Question asks a node about one of two things.
-type Question struct {
+// Request asks a node either for pins or, if StartOf is set, for the local start of a replica.
+type Request struct {
 	// Groups are the Raft groups whose lists the backup with the id Backup needs. The caller
-	// repeats the question until they are pinned. With another Attempt they are pinned again.
+	// repeats the request until they are pinned. With another Attempt they are pinned again.
 	Groups  []uint64
 	Backup  string
 	Attempt int64
 
-	// StartOf is a Raft group, for partition.Tier.FinalStart with Version.
+	// StartOf is the Raft group whose partition.Tier.FinalStart is wanted, for the list of Version.
 	StartOf uint64
 	Version int64
 }
 
-// Answer answers a Question.
-type Answer struct {
-	Pins  []Pinned
+// Response answers a Request.
+type Response struct {
+	Pins  []PinStatus // of those Groups that the node leads
 	Start int64
 }
 
-// Pinned says how far a partition has come with a backup.
-type Pinned struct {
-	Group uint64
-	Pin   *remote.Pin // nil until it is done
-	Waits string      // an obstacle, if there is one
-	Steps int64       // grows with its progress; 0 with an obstacle
+// PinStatus says how far a partition has come with a backup.
+type PinStatus struct {
+	Group    uint64
+	Pin      *remote.Pin // nil until the list is pinned
+	Obstacle string      `json:"Waits"` // what the pin waits for, or empty
+	Steps    int64       // grows while the leader makes progress; 0 if there is an Obstacle
 }
 
-// Ask asks a node, which may be this one.
-func (s *Service) Ask(ctx context.Context, node int32, q Question) (Answer, error) {
-	return Call(ctx, s, node, Method, q, s.Answer)
+var errReplicaBehind = errors.New("its replica is behind")
+
+// Ask sends a request to a node, which may be this one.
+func (s *Service) Ask(ctx context.Context, node int32, req Request) (Response, error) {
+	return Call(ctx, s, node, Method, req, s.Handle)
 }
 
-// Answer answers a question on this node.
-func (s *Service) Answer(_ context.Context, q Question) (Answer, error) {
-	if q.StartOf == 0 {
-		return Answer{Pins: s.askPins(&q)}, nil
+// Handle answers a request on this node.
+func (s *Service) Handle(_ context.Context, req Request) (Response, error) {
+	if req.StartOf == 0 {
+		return Response{Pins: s.requestPins(&req)}, nil
 	}
-	if p, ok := s.Partitions.Group(q.StartOf); ok {
-		if start, ok := p.Tier().FinalStart(q.Version); ok {
-			return Answer{Start: start}, nil
-		}
+	p, open := s.Partitions.Group(req.StartOf)
+	if !open {
+		return Response{}, errReplicaBehind
 	}
-	return Answer{}, errors.New("its replica is behind")
+	start, final := p.Tier().FinalStart(req.Version)
+	if !final {
+		return Response{}, errReplicaBehind
+	}
+	return Response{Start: start}, nil
 }
 
-// Call has a node answer a question in JSON. This node answers with local.
-func Call[Q, A any](ctx context.Context, s *Service, node int32, method uint16, q Q, local func(context.Context, Q) (A, error)) (a A, err error) {
+// Call sends a request to a node in JSON. If the node is this one, local answers it.
+func Call[Q, A any](
+	ctx context.Context, s *Service, node int32, method uint16, req Q, local func(context.Context, Q) (A, error),
+) (A, error) {
 	ctx, cancel := clock.WithTimeout(ctx, s.Clock, callTimeout)
 	defer cancel()
 	if node == s.Node {
-		return local(ctx, q)
+		return local(ctx, req)
 	}
-	body, err := json.Marshal(q)
-	if err == nil {
-		body, err = s.Call(ctx, node, method, body)
+	var resp A
+	body, err := json.Marshal(req)
+	if err != nil {
+		return resp, err
 	}
-	if err == nil {
-		err = json.Unmarshal(body, &a)
+	body, err = s.Call(ctx, node, method, body)
+	if err != nil {
+		return resp, err
 	}
-	return a, err
+	err = json.Unmarshal(body, &resp)
+	return resp, err
 }
 
-// Serve is the other side of Call.
+// Serve is the other side of Call. It decodes a request, and encodes the response of local.
 func Serve[Q, A any](ctx context.Context, body []byte, local func(context.Context, Q) (A, error)) ([]byte, error) {
-	var q Q
-	if err := json.Unmarshal(body, &q); err != nil {
+	var req Q
+	if err := json.Unmarshal(body, &req); err != nil {
 		return nil, err
 	}
-	a, err := local(ctx, q)
+	resp, err := local(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(a)
+	return json.Marshal(resp)
 }

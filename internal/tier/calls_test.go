@@ -12,10 +12,10 @@ func TestCallsKeepTheirJSON(t *testing.T) {
 	pin := &remote.Pin{Name: "pins/b.7", Term: 2, End: 3, Bytes: 4, Tiered: true}
 	values := []any{
 		Method,
-		Question{},
-		Question{Groups: []uint64{1, 2}, Backup: "b", Attempt: 3, StartOf: 4, Version: 5},
-		Answer{},
-		Answer{Pins: []Pinned{{}, {Group: 1, Pin: pin, Waits: "why", Steps: 5}}, Start: 6},
+		Request{},
+		Request{Groups: []uint64{1, 2}, Backup: "b", Attempt: 3, StartOf: 4, Version: 5},
+		Response{},
+		Response{Pins: []PinStatus{{}, {Group: 1, Pin: pin, Obstacle: "why", Steps: 5}}, Start: 6},
 	}
 	var got []byte
 	for _, v := range values {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/remote"
+	"github.com/chronik-go/chronik/internal/segment"
 )
 
 // job is the work for one partition in one term of its leader.
@@ -22,209 +22,220 @@ type job struct {
 	p      *partition.Partition
 	t      *partition.Tier
 	term   uint64
-	origin *metadata.Origin
+	origin *metadata.Origin // nil unless the topic was restored
 	log    *slog.Logger
 
-	queued atomic.Bool
-	// accompanies says that a restore of tiered topics needs this partition, which is not tiered.
-	accompanies atomic.Bool
-	begun       atomic.Bool  // see begin
-	suspect     atomic.Bool  // listed objects may be missing
-	steps       atomic.Int64 // objects that it has stored or compared
+	queued atomic.Bool // a round is queued or runs
+	// companion says that the partition is uploaded although it is not tiered. It holds groups'
+	// offsets or schemas, which a restore of the tiered topics needs.
+	companion      atomic.Bool
+	historyChecked atomic.Bool  // see checkHistory
+	suspect        atomic.Bool  // listed objects may be missing; see reuploadMissing
+	steps          atomic.Int64 // counts the objects that the job has stored or compared
 
-	// Only turns use these.
-	saved             int64 // the version of the list that this job has saved last
-	goal              int64 // records below this offset go to the bucket even if they fill no object
-	pause             time.Duration
-	retryAt, retainAt time.Time
-	lostTo            int64         // the end of the last object that mend has missed, or 0
-	mendAt            time.Time     // when it looks for that again
-	warnedTo          int64         // the end of the object that warnOfFuture has named last
-	source            *remote.Saved // of a restore
-	cleaning          cleaning
-	copied            bool // a copy of the cluster has used the bucket in this term
+	// Only rounds use these.
+	backoff      time.Duration // the pause after the last round, or 0 if it succeeded
+	retryAt      time.Time     // the end of that pause
+	retainAt     time.Time     // when retention is applied next
+	warnedTo     int64         // the end of the object that warnOfFuture has named last
+	savedVersion int64         // of the list that this job has saved last
+	goal         int64         // records below this offset are uploaded even if they fill no object
+	lostTo       int64         // the end of the last object that is lost, or 0
+	recheckAt    time.Time     // when the job checks whether lost objects are back
+	source       *remote.Saved // the list that a restore reads
+	copySeen     bool          // a copy of the cluster has used the bucket in this term
+	sweeping     sweepSchedule
 
 	// Service.mu guards the rest.
-	pin      *pinning
-	dueSince time.Time // zero unless records should be in the bucket, and are not
-	// failure is that of the last turns, sweepFailure that of the last sweep, and loss that of
-	// mend.
-	failure, sweepFailure, loss error
+	pin          *pinRequest
+	dueSince     time.Time // since when records should have been uploaded, or zero
+	failure      error     // of the last rounds
+	sweepFailure error     // of the last sweep
+	loss         error     // describes the records that neither the bucket nor this replica has
 }
 
-// quietFailures is how many ticks the pause after failed turns must have until they are reported.
-const quietFailures = 4
+// quietTicks is how many ticks the pause after failed rounds must reach before they are reported.
+const quietTicks = 4
 
+// leads reports whether the job's term still lasts, as far as this replica knows.
+func (j *job) leads() bool { return j.t.Term() == j.term }
+
+// wake queues a round, unless one is queued or runs.
 func (j *job) wake() {
 	if !j.queued.Swap(true) {
-		j.s.turns.push(j)
+		j.s.rounds.push(j)
 	}
 }
 
-// run is a turn, unless the last one has failed a moment ago.
+// run does one round of uploads and deletions. After a failure it does nothing until retryAt.
 func (j *job) run(ctx context.Context) {
-	s, more := j.s, false
-	if j.t.Term() == j.term && !s.Clock.Now().Before(j.retryAt) {
-		var err error
-		if more, err = j.turn(ctx); err == nil {
-			j.pause = 0
-		} else {
-			j.pause, j.cleaning.wanted = min(max(2*j.pause, s.Tick), max(s.Check, quietFailures*s.Tick)), true
-			j.retryAt, more = s.Clock.Now().Add(j.pause), false
-			if errors.Is(err, bucket.ErrMissing) {
-				j.suspect.Store(true)
-			}
-		}
-		if err == nil || j.pause >= quietFailures*s.Tick {
-			j.note(ctx, &j.failure, err)
-		}
+	if !j.leads() || j.s.Clock.Now().Before(j.retryAt) {
+		j.queued.Store(false)
+		return
 	}
-	if j.queued.Store(false); more {
+	more, err := j.round(ctx)
+	if err != nil {
+		j.backOff(ctx, err)
+		j.queued.Store(false)
+		return
+	}
+	j.backoff = 0
+	j.recordOutcome(ctx, &j.failure, nil)
+	j.queued.Store(false)
+	if more {
 		j.wake()
 	}
 }
 
-// note keeps the outcome of some work for reports, and logs the first of consecutive failures.
-func (j *job) note(ctx context.Context, last *error, err error) {
+// backOff delays the next round after a failure, and reports a failure that lasts.
+func (j *job) backOff(ctx context.Context, err error) {
+	j.backoff = nextBackoff(j.backoff, j.s.Tick, j.s.Check)
+	j.retryAt = j.s.Clock.Now().Add(j.backoff)
+	j.sweeping.wanted = true // The round may have left objects that no list names.
+	if errors.Is(err, bucket.ErrMissing) {
+		j.suspect.Store(true)
+	}
+	if j.backoff >= quietTicks*j.s.Tick {
+		j.recordOutcome(ctx, &j.failure, err)
+	}
+}
+
+// nextBackoff doubles a pause, from one tick up to check. It always reaches quietTicks.
+func nextBackoff(last, tick, check time.Duration) time.Duration {
+	longest := max(check, quietTicks*tick)
+	return min(max(2*last, tick), longest)
+}
+
+// recordOutcome keeps the outcome of some work in last, for reports. Of consecutive failures it
+// logs the first.
+func (j *job) recordOutcome(ctx context.Context, last *error, err error) {
 	j.s.mu.Lock()
 	defer j.s.mu.Unlock()
-	if err != nil && *last == nil && ctx.Err() == nil && j.t.Term() == j.term {
+	if err != nil && *last == nil && ctx.Err() == nil && j.leads() {
 		j.log.Error("a partition's work in the bucket fails; it is tried again", "error", err)
 	}
 	*last = err
 }
 
-// report adds to the figures of the partition. Service.mu is held.
-func (j *job) report(u *remote.Usage) {
-	if !j.dueSince.IsZero() {
-		u.Overdue = int64(j.s.Clock.Now().Sub(j.dueSince) / time.Second)
-	}
-	if err := cmp.Or(j.loss, j.failure, j.sweepFailure); err != nil {
-		u.Problems = []string{fmt.Sprintf("%s-%d: %v", j.p.Topic(), j.p.Index(), err)}
-	}
-	if j.loss != nil {
-		u.Losses = u.Problems
-	}
-}
-
-// turn does a bounded piece of each kind of work, and says whether more can follow at once.
-func (j *job) turn(ctx context.Context) (more bool, err error) {
-	usable := j.s.Sight().Err == nil
+// round does a bounded piece of each kind of work, and reports whether more can follow at once.
+func (j *job) round(ctx context.Context) (more bool, err error) {
+	usable := j.s.BucketState().Err == nil
 	if j.t.Restoring() {
-		if usable {
-			err = j.restore(ctx)
+		if !usable {
+			return false, nil
 		}
-		if errors.Is(err, bucket.ErrMissing) || errors.Is(err, remote.ErrDamaged) {
-			err = fmt.Errorf("its restore waits: %w; bring that object back, or delete the topic and restore another backup of it", err)
-		}
-		return usable, err
+		return true, explainRestoreError(j.restore(ctx))
 	}
 	cfg := j.t.Config()
-	pin, err := j.pending(ctx)
-	uploads := j.p.HighWatermark() > 0 && (cfg.Tiering.Enabled || j.accompanies.Load())
-	if err != nil || !uploads && j.origin == nil && j.t.List().Version == 0 && pin == nil {
+	pin, err := j.pendingPin(ctx)
+	if err != nil {
 		return false, err
 	}
-	retained := j.retain(ctx, &cfg)
-	limit, due := j.plan(&cfg, pin)
+	if pin == nil && !j.usesBucket(&cfg) {
+		return false, nil
+	}
+
+	// Retention goes on while the bucket is unusable, and the plan shows how late the uploads are.
+	retentionErr := j.applyRetention(ctx, &cfg)
+	plan := j.planUpload(&cfg, pin)
 	if !usable {
-		if errors.Is(j.s.Sight().Err, errCopied) { // The newest list may be the copy's.
-			j.copied = true
-			j.begun.Store(false)
-		}
-		return false, nil // Look has reported it.
+		j.noticeCopy()
+		return false, nil // Refresh has reported it.
 	}
-	if err := j.begin(ctx); err != nil {
+	if err := j.checkHistory(ctx); err != nil {
 		return false, err
 	}
-	if err := j.mend(ctx); err != nil {
+	if err := j.reuploadMissing(ctx); err != nil {
 		return false, err
 	}
-	switched := j.switchMode(ctx, &cfg)
-	if due {
-		err = j.upload(ctx, &cfg, limit)
-	} else if j.t.List().Serves() || pin != nil {
-		err = j.trim(ctx)
+
+	// Retention and these three duties are independent, so the failure of one stops no other.
+	modeErr := j.switchMode(ctx, &cfg)
+	listErr := j.advanceList(ctx, &cfg, plan, pin)
+	sweepErr := j.scheduleSweep(ctx, &cfg, pin)
+	if plan.due && listErr == nil {
+		return true, nil // The failures of other duties must not slow the uploads down.
 	}
-	if err = cmp.Or(err, j.save(ctx)); err == nil && pin != nil {
-		err = j.finishPin(ctx, pin)
+	return false, cmp.Or(listErr, retentionErr, modeErr, sweepErr)
+}
+
+// usesBucket reports whether the partition has something to upload, or may have objects.
+func (j *job) usesBucket(cfg *partition.TopicConfig) bool {
+	uploads := j.p.HighWatermark() > 0 && (cfg.Tiering.Enabled || j.companion.Load())
+	return uploads || j.origin != nil || j.t.List().Version != 0
+}
+
+// advanceList lets the list follow the log. Then it saves the list, and pins it if a backup asks.
+func (j *job) advanceList(ctx context.Context, cfg *partition.TopicConfig, plan uploadPlan, pin *pinRequest) error {
+	var err error
+	switch {
+	case plan.due:
+		err = j.upload(ctx, cfg, plan.limit)
+	case j.t.List().Serves() || pin != nil:
+		err = j.trimList(ctx)
 	}
-	cleaned := j.clean(ctx, &cfg, pin)
-	if due && err == nil { // Other failures must not slow the uploads down.
-		return true, nil
+	if err := j.saveAfter(ctx, err); err != nil {
+		return err
 	}
-	return false, cmp.Or(err, retained, switched, cleaned)
+	if pin == nil {
+		return nil
+	}
+	return j.finishPin(ctx, pin)
 }
 
 // view returns a view of a list in the partition's folder.
 func (j *job) view(ctx context.Context, l *remote.List) remote.View {
-	return remote.View{Cache: j.s.Cache, Folder: j.t.Folder(), List: l}.Waiting(ctx)
+	return j.s.view(ctx, j.t.Folder(), l)
 }
 
-// change commits what edit makes of a copy of the list. The copy has its new version already, and
-// new objects must bear it.
-func (j *job) change(ctx context.Context, edit func(next *remote.List) error) error {
+// localState returns the state of the replica's files.
+func (j *job) localState() (st segment.State, err error) {
+	err = j.t.Local(func(l *segment.Log) error {
+		st = l.State()
+		return nil
+	})
+	return st, err
+}
+
+// changeList lets edit change a copy of the list, and commits the result. The copy already has its
+// new version, which new objects must bear. If edit fails, the copy is dropped.
+func (j *job) changeList(ctx context.Context, edit func(next *remote.List) error) error {
 	base := j.t.List()
 	next := *base
-	next.Version = max(base.Version, j.s.Sight().Owner.FirstVersion()) + 1
+	next.Version = max(base.Version, j.s.BucketState().Owner.FirstVersion()) + 1
 	if err := edit(&next); err != nil {
 		return err
 	}
-	return j.bounded(ctx, func(ctx context.Context) error { return j.t.Commit(ctx, j.term, base.Version, next) })
+	return j.withTimeout(ctx, func(ctx context.Context) error { return j.t.Commit(ctx, j.term, base.Version, next) })
 }
 
-func (j *job) bounded(ctx context.Context, f func(context.Context) error) error {
+// withTimeout calls f, which waits for the partition's Raft group, for at most callTimeout.
+func (j *job) withTimeout(ctx context.Context, f func(context.Context) error) error {
 	ctx, cancel := clock.WithTimeout(ctx, j.s.Clock, callTimeout)
 	defer cancel()
 	return f(ctx)
 }
 
-// strangerGap is by how many versions a list passes one of another history.
-const strangerGap = 1 << 20
-
-// begin commits the job's first list. If the bucket has a later one than this leader, that is from
-// another history: a recovery has lost it, or a copy of the cluster is running. Its objects may be
-// the only copy of records, so nothing is deleted for a while. The same holds for the list of a
-// cluster that this one has taken over, and after a copy was found, which may still run.
-func (j *job) begin(ctx context.Context) error {
-	if j.begun.Load() {
-		return nil
-	}
-	highest, err := remote.Highest(ctx, j.s.store, j.t.Folder().Key(remote.Lists))
-	if err != nil {
-		return err
-	}
-	stranger := false
-	err = j.change(ctx, func(next *remote.List) error {
-		if stranger = highest >= next.Version; stranger {
-			next.Version = highest + strangerGap
-		}
-		if stranger || j.copied || 0 < highest && highest < j.s.Sight().Owner.FirstVersion() {
-			next.Hold = j.s.Clock.Now().Add(j.s.Regret).UnixMilli()
-		}
-		return nil
-	})
-	if err == nil && stranger {
-		j.log.Warn("the bucket has a later state of this partition than its replicas: that is right after a recovery; otherwise a copy of the cluster is running, and must stop",
-			"no_deletions_until", time.UnixMilli(j.t.List().Hold).UTC())
-	}
-	if stranger || highest == 0 { // Without any list, the bucket may be a new one.
-		j.suspect.Store(true)
-	}
-	j.cleaning.wanted = true
-	j.begun.Store(err == nil)
-	return err
+// saveAfter saves the applied list after a change, and returns the first error of the two. It does
+// so even if the change has failed, because an earlier one may not be saved yet.
+func (j *job) saveAfter(ctx context.Context, changeErr error) error {
+	saveErr := j.saveList(ctx)
+	return cmp.Or(changeErr, saveErr)
 }
 
-// save writes the applied list to the bucket, unless it is there.
-func (j *job) save(ctx context.Context) error {
-	if j.t.List().Version == j.saved {
+// saveList writes the applied list to the bucket, unless this job has already done so.
+func (j *job) saveList(ctx context.Context) error {
+	if j.t.List().Version == j.savedVersion {
 		return nil
 	}
 	saved := j.t.Saved()
-	err := remote.Put(ctx, j.s.store, j.t.Folder().Key(remote.Lists+remote.Numbered(saved.List.Version)), saved)
-	if err == nil {
-		j.saved, j.cleaning.wanted = saved.List.Version, j.cleaning.wanted || j.saved/listsPerSweep != saved.List.Version/listsPerSweep
+	version := saved.List.Version
+	if err := remote.Put(ctx, j.s.store, j.t.Folder().Key(remote.Lists+remote.Numbered(version)), saved); err != nil {
+		return err
 	}
-	return err
+	if version/listsPerSweep != j.savedVersion/listsPerSweep {
+		j.sweeping.wanted = true
+	}
+	j.savedVersion = version
+	return nil
 }

@@ -15,41 +15,84 @@ import (
 	"github.com/chronik-go/chronik/internal/segment/seal"
 )
 
-// restore takes the next step of filling a partition from its origin. A tiered one gets the objects
-// in its own folder, unless they are there. Any other gets the records in its files.
+type restoreAction int
+
+const (
+	// downloadRecords appends the origin's next batches to the replicas' files.
+	downloadRecords restoreAction = iota
+	// copyObjects copies the origin's next objects into the partition's own folder.
+	copyObjects
+	// skipToEnd ends the restore of a partition whose folder has all objects.
+	skipToEnd
+)
+
+// decideRestore returns the next step of filling a partition that has the list own from the list
+// source. inPlace says that both are in the same folder.
+func decideRestore(source, own *remote.List, inPlace bool) restoreAction {
+	switch {
+	case source.Mode != remote.Tiered:
+		return downloadRecords
+	case !inPlace && (own.Version == 0 || own.End < source.End):
+		return copyObjects
+	}
+	return skipToEnd
+}
+
+// restore takes the next step of filling a partition from its origin.
 func (j *job) restore(ctx context.Context) error {
-	from, err := j.originView(ctx)
+	origin, err := j.originView(ctx)
 	if err != nil {
 		return err
 	}
-	src, end := from.List, j.p.HighWatermark()
-	inPlace := j.inPlace()
-	step := partition.Import{From: end, Start: src.Start}
-	switch own := j.t.List(); {
-	case src.Mode != remote.Tiered:
-		err = j.download(from, &step)
-	case !inPlace && (own.Version == 0 || own.End < src.End):
-		return j.change(ctx, func(next *remote.List) error { return j.copyObjects(ctx, from, next) })
-	default:
-		step.SkipTo, step.Last = src.End, true
+	source := origin.List
+	step := partition.Import{From: j.p.HighWatermark(), Start: source.Start}
+	switch decideRestore(source, j.t.List(), j.restoresInPlace()) {
+	case copyObjects:
+		return j.changeList(ctx, func(next *remote.List) error { return j.copyNextObjects(ctx, origin, next) })
+	case downloadRecords:
+		if err := j.download(origin, &step); err != nil {
+			return err
+		}
+	case skipToEnd:
+		step.SkipTo = source.End
+		step.Last = true
 	}
-	if err == nil && step.Last && inPlace && max(end, step.SkipTo) == src.End {
-		err = j.change(ctx, func(next *remote.List) error {
-			version := next.Version
-			*next = *src
-			next.Version, next.Cleaned = version, 0
-			return nil
-		})
+	if step.Last && j.restoresInPlace() && max(step.From, step.SkipTo) == source.End {
+		if err := j.adoptList(ctx, source); err != nil {
+			return err
+		}
 	}
-	if err != nil {
-		return err
-	}
-	if step.Last && from.Folder == j.t.Folder() { // Under another id the topic has no groups.
+	if step.Last && origin.Folder == j.t.Folder() { // A topic with a new id has no share groups.
 		step.Shares = j.source.Shares
 	}
+	return j.importStep(ctx, step)
+}
+
+// explainRestoreError adds advice to the errors of a restore that only an operator can end.
+func explainRestoreError(err error) error {
+	if errors.Is(err, bucket.ErrMissing) || errors.Is(err, remote.ErrDamaged) {
+		return fmt.Errorf("its restore waits: %w; bring that object back, "+
+			"or delete the topic and restore another backup of it", err)
+	}
+	return err
+}
+
+// adoptList makes the origin's list the partition's own, under a new version.
+func (j *job) adoptList(ctx context.Context, source *remote.List) error {
+	return j.changeList(ctx, func(next *remote.List) error {
+		version := next.Version
+		*next = *source
+		next.Version = version
+		next.Cleaned = 0
+		return nil
+	})
+}
+
+// importStep commits a step of the restore.
+func (j *job) importStep(ctx context.Context, step partition.Import) error {
 	j.steps.Add(1)
-	err = j.bounded(ctx, func(ctx context.Context) error { return j.t.Import(ctx, j.term, step) })
-	if !j.t.Restoring() {
+	err := j.withTimeout(ctx, func(ctx context.Context) error { return j.t.Import(ctx, j.term, step) })
+	if !j.t.Restoring() { // The last step may have been applied in spite of an error.
 		j.log.Info("the partition is restored", "start", j.p.LogStart(), "end", j.p.HighWatermark())
 		j.source = nil
 		j.suspect.Store(true)
@@ -57,90 +100,128 @@ func (j *job) restore(ctx context.Context) error {
 	return err
 }
 
-// inPlace says that the objects of the origin are in the partition's own folder.
-func (j *job) inPlace() bool {
-	return !j.origin.Foreign && remote.FolderOf(j.origin.Topic, j.p.Index()) == j.t.Folder()
+// restoresInPlace reports whether the objects of the origin are in the partition's own folder.
+func (j *job) restoresInPlace() bool {
+	return !j.origin.Foreign && j.originFolder() == j.t.Folder()
 }
 
+func (j *job) originFolder() remote.Folder { return remote.FolderOf(j.origin.Topic, j.p.Index()) }
+
+// originView returns a view of the list from which the partition is restored.
 func (j *job) originView(ctx context.Context) (remote.View, error) {
-	v := remote.View{Cache: j.s.Cache, Folder: remote.FolderOf(j.origin.Topic, j.p.Index())}
+	cache := j.s.Cache
 	if j.origin.Foreign {
-		if v.Cache = j.s.Foreign; v.Cache == nil {
-			return v, errors.New("its restore has not ended: start all nodes with --restore and --restore-from until it has")
-		}
+		cache = j.s.Foreign
 	}
+	if cache == nil {
+		return remote.View{}, errors.New("its restore has not ended: " +
+			"start all nodes with --restore and --restore-from until it has")
+	}
+	folder := j.originFolder()
 	if j.source == nil {
-		saved, err := remote.Get[remote.Saved](ctx, v.Cache.Store(), v.Folder.Key(j.origin.Lists[j.p.Index()]))
+		saved, err := remote.Get[remote.Saved](ctx, cache.Store(), folder.Key(j.origin.Lists[j.p.Index()]))
 		if err != nil {
-			return v, err
+			return remote.View{}, err
 		}
 		j.source = &saved
 	}
-	v.List = &j.source.List
-	return v.Waiting(ctx), nil
+	return remote.View{Cache: cache, Folder: folder, List: &j.source.List}.Waiting(ctx), nil
 }
 
-// download puts the next batches into a step. The last step gets the markers that lay behind the
-// list's end. All its transactions had ended, and those that it does not call aborted are
-// committed.
-func (j *job) download(from remote.View, step *partition.Import) error {
-	got, err := from.Read(max(step.From, from.List.Start), math.MaxInt, false)
+// download puts the origin's next batches into a step. If none is left, it makes it the last step.
+func (j *job) download(origin remote.View, step *partition.Import) error {
+	source := origin.List
+	got, err := origin.Read(max(step.From, source.Start), math.MaxInt, false)
 	if err != nil {
 		return err
 	}
 	if first, err := record.ParseHeader(got.Bytes); err == nil {
-		step.Batches, step.Holes, step.SkipTo = got.Bytes, from.List.Holes, min(first.BaseOffset, from.List.Start)
+		step.Batches = got.Bytes
+		step.Holes = source.Holes
+		step.SkipTo = min(first.BaseOffset, source.Start)
 		return nil
 	}
-	if step.Last = true; step.From == 0 {
-		step.SkipTo, step.Start = from.List.End, from.List.End
+	step.Last = true
+	if step.From == 0 { // The origin has no records, so the log begins at its end.
+		step.SkipTo = source.End
+		step.Start = source.End
 	}
-	aborted, err := from.Unmarked()
-	for i, x := range j.p.OpenTransactions() {
-		m := record.Marker{ProducerID: x.ID, ProducerEpoch: x.Epoch, First: x.TransactionStart}
-		m.Commit = !slices.ContainsFunc(aborted, func(a seal.Aborted) bool { return a.ProducerID == x.ID })
-		batch, err := m.Batch(x.LastTime)
-		if err != nil {
-			return err
-		}
-		record.SetOffset(batch, step.From+int64(i), int32(j.term))
-		step.Batches = append(step.Batches, batch...)
-	}
+	step.Batches, err = j.missingMarkers(origin, step.From)
 	return err
 }
 
-// copyObjects copies one round of objects into the partition's folder. One that is missing is
-// listed all the same: readers get an error there, and the records of the others.
-func (j *job) copyObjects(ctx context.Context, from remote.View, next *remote.List) error {
-	s, src := j.s, from.List
-	if next.Mode != remote.Tiered {
-		*next = next.Emptied(src.Start)
-		next.Mode, next.Holes, next.Epochs = remote.Tiered, src.Holes, src.Epochs
+// missingMarkers returns the markers that lay behind the end of the origin's list, with offsets
+// from the given one on. Only stable records are uploaded, so all listed transactions had ended.
+// Those that the origin does not call aborted were committed.
+func (j *job) missingMarkers(origin remote.View, offset int64) ([]byte, error) {
+	aborted, err := origin.Unmarked()
+	if err != nil {
+		return nil, err
+	}
+	var batches []byte
+	for i, open := range j.p.OpenTransactions() {
+		marker := record.Marker{
+			ProducerID:    open.ID,
+			ProducerEpoch: open.Epoch,
+			First:         open.TransactionStart,
+			Commit:        !slices.ContainsFunc(aborted, func(a seal.Aborted) bool { return a.ProducerID == open.ID }),
+		}
+		batch, err := marker.Batch(open.LastTime)
+		if err != nil {
+			return nil, err
+		}
+		record.SetOffset(batch, offset+int64(i), int32(j.term))
+		batches = append(batches, batch...)
+	}
+	return batches, nil
+}
+
+// copyNextObjects copies up to objectsPerCommand objects into the partition's folder, and adds
+// them to next.
+func (j *job) copyNextObjects(ctx context.Context, origin remote.View, next *remote.List) error {
+	source := origin.List
+	if next.Mode != remote.Tiered { // This is the first step.
+		*next = next.Emptied(source.Start)
+		next.Mode = remote.Tiered
+		next.Holes = source.Holes
+		next.Epochs = source.Epochs
 	}
 	var objects []remote.Object
-	for at := next.End; at < src.End && len(objects) < roundObjects; {
-		o, err := from.At(at)
+	for at := next.End; at < source.End && len(objects) < objectsPerCommand; {
+		o, err := origin.At(at)
 		if err != nil {
 			return err
 		}
-		objects, at = append(objects, o), o.To
+		objects = append(objects, o)
+		at = o.To
 	}
-	err := remote.Parallel(s.Clock, len(objects), roundObjects, func(i int) error {
-		if _, err := clock.Recv(s.Clock, ctx, s.buffers); err != nil {
-			return err
-		}
-		defer func() { s.buffers <- nil }() // The download takes its place.
-		data, err := remote.Load(ctx, from.Cache.Store(), from.Folder, objects[i])
-		if objects[i].Stamp(next.Version); errors.Is(err, bucket.ErrMissing) {
-			j.note(ctx, &j.loss, fmt.Errorf("%s in its origin: %w", remote.Lost, err)) // until mend says more
-			return nil
-		} else if err != nil {
-			return err
-		}
-		return j.put(ctx, objects[i], data)
+	err := remote.Parallel(j.s.Clock, len(objects), objectsPerCommand, func(i int) error {
+		return j.copyObject(ctx, origin, &objects[i], next.Version)
 	})
 	if err != nil {
 		return err
 	}
-	return j.add(ctx, next, objects...)
+	return j.addObjects(ctx, next, objects...)
+}
+
+// copyObject copies an object of the origin, and gives o its new name for the list of a version.
+// A missing object is no error. It is listed all the same, so that readers get an error at its
+// offsets, and still get the records of the other objects.
+func (j *job) copyObject(ctx context.Context, origin remote.View, o *remote.Object, version int64) error {
+	if _, err := clock.Recv(j.s.Clock, ctx, j.s.buffers); err != nil {
+		return err
+	}
+	defer func() { j.s.buffers <- nil }() // The download takes the memory of the buffer.
+
+	data, err := remote.Load(ctx, origin.Cache.Store(), origin.Folder, *o)
+	o.Stamp(version)
+	if errors.Is(err, bucket.ErrMissing) {
+		// After the restore, reuploadMissing replaces this report with one that has the offsets.
+		j.recordOutcome(ctx, &j.loss, fmt.Errorf("%s in its origin: %w", remote.Lost, err))
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return j.put(ctx, *o, data)
 }

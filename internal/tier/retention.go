@@ -3,37 +3,47 @@ package tier
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"math"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/remote"
 	"github.com/chronik-go/chronik/internal/segment/seal"
 )
 
-// retain moves the log start past the objects that retention.* removes. Once the log starts in the
-// local files, the partition does that by itself.
-func (j *job) retain(ctx context.Context, cfg *partition.TopicConfig) error {
-	now, list := j.s.Clock.Now(), j.t.List()
+// retentionBounds returns the arguments of remote.View.Retained for a topic's retention.ms and
+// retention.bytes. The bytes that are not in the bucket yet count towards the size.
+func retentionBounds(r partition.Retention, now time.Time, onlyLocalBytes int64) (since, bytes int64) {
+	since = math.MinInt64
+	if r.Age >= 0 {
+		since = now.UnixMilli() - r.Age.Milliseconds()
+	}
+	bytes = math.MaxInt64
+	if r.Bytes >= 0 {
+		bytes = r.Bytes - onlyLocalBytes
+	}
+	return since, bytes
+}
+
+// applyRetention moves the log start past the objects that the topic's retention removes. Once the
+// log starts in the local files, the partition does that by itself.
+func (j *job) applyRetention(ctx context.Context, cfg *partition.TopicConfig) error {
+	now := j.s.Clock.Now()
+	list := j.t.List()
 	if !list.Serves() || now.Before(j.retainAt) || j.t.LocalStart() <= j.p.LogStart() {
 		return nil
 	}
 	j.retainAt = now.Add(j.s.Check)
-	since, most := int64(math.MinInt64), int64(math.MaxInt64)
-	if age := cfg.Segment.RetentionAge; age >= 0 {
-		since = now.UnixMilli() - age.Milliseconds()
+
+	retention := partition.Retention{Bytes: cfg.Segment.RetentionBytes, Age: cfg.Segment.RetentionAge}
+	view := j.view(ctx, list)
+	start, readErr := view.Retained(retentionBounds(retention, now, bytesFrom(j.t, list.End)))
+	if readErr == nil && retention.Age >= 0 && start < list.End {
+		j.warnOfFuture(view, start, now)
 	}
-	if size := cfg.Segment.RetentionBytes; size >= 0 {
-		most = size - bytesFrom(j.t, list.End)
-	}
-	start, err := j.view(ctx, list).Retained(since, most)
-	if err == nil && cfg.Segment.RetentionAge >= 0 && start < list.End {
-		j.warnOfFuture(j.view(ctx, list), start, now)
-	}
-	return cmp.Or(j.startAt(ctx, start), err)
+	// If a page could not be read, the objects before it go all the same.
+	trimErr := j.advanceLogStart(ctx, start)
+	return cmp.Or(trimErr, readErr)
 }
 
 // warnOfFuture warns once if the oldest object, at start, stays because of a timestamp in the
@@ -48,91 +58,31 @@ func (j *job) warnOfFuture(v remote.View, start int64, now time.Time) {
 		"object", v.Folder.Key(o.Name()), "timestamp", time.UnixMilli(o.Aged).UTC())
 }
 
-func (j *job) startAt(ctx context.Context, start int64) error {
+// advanceLogStart deletes the partition's records below an offset.
+func (j *job) advanceLogStart(ctx context.Context, start int64) error {
 	if start <= j.p.LogStart() {
 		return nil
 	}
-	return j.bounded(ctx, func(ctx context.Context) error { return j.t.Trim(ctx, start) })
+	return j.withTimeout(ctx, func(ctx context.Context) error { return j.t.Trim(ctx, start) })
 }
 
-// dropDeleted lets a list follow the log start.
+// dropDeleted removes the offsets below the log start from next.
 func (j *job) dropDeleted(ctx context.Context, next *remote.List) error {
 	trimmed, err := j.view(ctx, next).Trimmed(j.p.LogStart())
-	if err == nil {
-		j.cleaning.wanted = j.cleaning.wanted || trimmed.Bytes() < next.Bytes()
-		*next = trimmed
-	}
-	return err
-}
-
-// trim commits dropDeleted, if that changes anything.
-func (j *job) trim(ctx context.Context) error {
-	if j.t.List().Start >= j.p.LogStart() {
-		return nil
-	}
-	return j.change(ctx, func(next *remote.List) error { return j.dropDeleted(ctx, next) })
-}
-
-// switchMode lets the list's mode follow remote.storage.enable.
-func (j *job) switchMode(ctx context.Context, cfg *partition.TopicConfig) error {
-	mode := j.t.List().Mode
-	if mode == remote.Tiered && cfg.Tiering.Offloads || mode == remote.Copy && !cfg.Tiering.Offloads {
-		return nil
-	}
-	img, err := j.s.Read(ctx) // Outdated metadata must delete nothing.
 	if err != nil {
 		return err
 	}
-	switch now, part := j.t.Config().Tiering, img.Groups.At(j.p.Group()).Partition; {
-	case part == nil, now.Enabled != cfg.Tiering.Enabled, now.Offloads != cfg.Tiering.Offloads:
-		return nil
-	case now.Offloads:
-		return j.open(ctx, cfg)
-	case now.Enabled:
-		return errors.New("it is not compacted, because its old records are in the bucket only: set the topic's cleanup.policy to delete")
-	case mode == remote.Tiered:
-		return j.change(ctx, func(next *remote.List) error {
-			next.Mode = remote.Closing
-			return nil
-		})
-	default:
-		return j.close(ctx, part)
+	if trimmed.Bytes() < next.Bytes() {
+		j.sweeping.wanted = true
 	}
+	*next = trimmed
+	return nil
 }
 
-// open lets the replicas rely on the list. Its objects may be those of an old backup.
-func (j *job) open(ctx context.Context, cfg *partition.TopicConfig) error {
-	j.suspect.Store(true)
-	if err := j.mend(ctx); err != nil {
-		return err
-	}
-	return j.change(ctx, func(next *remote.List) error {
-		st, err := j.state()
-		if err = cmp.Or(err, j.dropDeleted(ctx, next)); err == nil && mirrors(next, cfg, st) {
-			err = j.mirror(ctx, next)
-		}
-		next.Mode = remote.Tiered
-		return err
-	})
-}
-
-// close moves the log start to where all replicas have files, and then gives up the objects.
-func (j *job) close(ctx context.Context, part *metadata.Partition) error {
-	start := j.t.LocalStart()
-	for _, r := range part.All() {
-		got, err := j.s.Ask(ctx, r.Node, Question{StartOf: part.Group, Version: j.t.List().Version})
-		if err != nil {
-			return fmt.Errorf("turning tiered storage off waits for node %d: %w", r.Node, err)
-		}
-		start = max(start, got.Start)
-	}
-	if err := j.startAt(ctx, start); err != nil {
-		return err
-	}
-	j.cleaning.wanted = true
-	return j.change(ctx, func(next *remote.List) error {
-		*next = next.Emptied(start)
-		next.Mode, next.Uploaded = remote.Copy, 0
+// trimList commits a list without the offsets below the log start, if the present one has any.
+func (j *job) trimList(ctx context.Context) error {
+	if j.t.List().Start >= j.p.LogStart() {
 		return nil
-	})
+	}
+	return j.changeList(ctx, func(next *remote.List) error { return j.dropDeleted(ctx, next) })
 }

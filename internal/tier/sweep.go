@@ -4,191 +4,140 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"hash/crc64"
-	"maps"
-	"slices"
-	"strings"
-	"sync/atomic"
-	"time"
 
 	"github.com/chronik-go/chronik/internal/bucket"
-	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/remote"
 )
 
-// cleaning is a job's way to its next sweep.
-type cleaning struct {
-	wanted   bool  // there may be garbage that cut does not show
-	unpinned int64 // Service.unpinned when cut was taken
-	at       time.Time
-	// cut is a list that was committed and saved at that time, or nil. It belongs to the sweep
-	// while running is set.
-	cut     *remote.List
-	running atomic.Bool
-	failed  bool
-}
-
 const (
-	// idleSweeps is the time between two sweeps without a known reason, as a multiple of Grace.
-	idleSweeps = 24
-	// listsPerSweep is how many outdated lists are a reason.
-	listsPerSweep = 256
-	// deletions is how many objects a sweep deletes at a time.
-	deletions = 16
+	// parallelDeletions is how many objects a sweep deletes at a time.
+	parallelDeletions = 16
+	// garbageBatch is how many objects a sweep collects before it deletes them.
+	garbageBatch = 8 * parallelDeletions
 )
 
-// clean takes a list as the cut, and has the folder swept by it after Grace.
-func (j *job) clean(ctx context.Context, cfg *partition.TopicConfig, pin *pinning) error {
-	s, c := j.s, &j.cleaning
-	now, unpinned := s.Clock.Now(), s.unpinned.Load()
-	switch {
-	case c.running.Load():
-		return nil
-	case c.cut != nil:
-		if now.Sub(c.at) >= s.Grace && now.UnixMilli() >= j.t.List().Hold {
-			c.running.Store(true)
-			s.sweeps.push(j)
-		}
-		return nil
-	case !c.wanted && !c.failed && c.unpinned == unpinned && now.Sub(c.at) < idleSweeps*s.Grace:
-		return nil
+// namer reports whether a list names an object. remote.View implements it.
+type namer interface {
+	Names(remote.Object) (bool, error)
+}
+
+// references are the lists that keep objects from a sweep.
+type references struct {
+	version int64   // of base
+	base    namer   // the list by which the folder is swept
+	pins    []namer // the lists of backups
+}
+
+// verdict says why an object stays, or that it goes. The zero value keeps it.
+type verdict int
+
+const (
+	undecided verdict = iota
+	newer             // a list after the base may name it
+	listed            // the base names it
+	pinned            // a backup names it, or may do so
+	garbage
+)
+
+// judge decides whether a sweep deletes an object, of which only the name is known.
+//
+// Only the list of an object's own version can add it. So if the object is not newer than the base
+// and the base lacks it, no later list has it. That holds even if the sweeping leader is deposed.
+func judge(o remote.Object, refs references) (verdict, error) {
+	if o.Version > refs.version {
+		return newer, nil
 	}
-	// This command has a version that no upload exceeds, so the sweep finds the failed ones too.
-	err := j.change(ctx, func(next *remote.List) error {
-		if !next.Serves() && !cfg.Tiering.Enabled && !j.accompanies.Load() && pin == nil && len(s.Sight().Backups) == 0 {
-			*next = next.Emptied(next.Start)
+	named, err := refs.base.Names(o)
+	if err != nil {
+		return undecided, err
+	}
+	if named {
+		return listed, nil
+	}
+	for _, pin := range refs.pins {
+		named, err := pin.Names(o)
+		if errors.Is(err, bucket.ErrMissing) {
+			return pinned, nil // The backup lacks a page, so the object stays until the backup goes.
 		}
-		return j.dropDeleted(ctx, next)
+		if err != nil {
+			return undecided, err
+		}
+		if named {
+			return pinned, nil
+		}
+	}
+	return garbage, nil
+}
+
+// Sweep deletes the objects of a folder that no list and no backup can name any more, and the lists
+// before base. The list base must be committed and saved. complete says that the sweep has seen
+// objects for all records of base.
+func (s *Service) Sweep(ctx context.Context, f remote.Folder, base *remote.List) (complete bool, err error) {
+	pins, err := s.sweepPins(ctx, f)
+	if err != nil {
+		return false, err
+	}
+	if err := remote.Prune(ctx, s.store, f.Key(remote.Lists), base.Version); err != nil {
+		return false, err
+	}
+	refs := references{version: base.Version, base: s.view(ctx, f, base)}
+	for i := range pins {
+		refs.pins = append(refs.pins, s.view(ctx, f, &pins[i]))
+	}
+	w := &sweeper{s: s, folder: f, refs: refs, seenTo: base.Start}
+	if err := w.scan(ctx, remote.Records); err != nil {
+		return false, err
+	}
+	// The garbage that is known by now is deleted even if the pages can't be listed.
+	scanErr := w.scan(ctx, remote.Pages)
+	deleteErr := w.deleteGarbage(ctx)
+	return w.seenTo >= base.End, cmp.Or(scanErr, deleteErr)
+}
+
+// sweeper is the state of one Sweep.
+type sweeper struct {
+	s      *Service
+	folder remote.Folder
+	refs   references
+
+	garbage []string // the keys that are still to be deleted
+	seenTo  int64    // the folder has the base's objects up to this offset, without a gap
+}
+
+// scan judges each object in a part of the folder. It leaves foreign names alone.
+func (w *sweeper) scan(ctx context.Context, part string) error {
+	return bucket.Each(ctx, w.s.store, w.folder.Key(part), func(name string) error {
+		o, ok := remote.ParseName(part + name)
+		if !ok {
+			return nil
+		}
+		return w.visit(ctx, o)
 	})
-	if err = cmp.Or(err, j.save(ctx)); err == nil {
-		c.cut, c.at, c.unpinned, c.wanted = j.t.List(), now, unpinned, false
-	}
-	return err
 }
 
-// sweep runs beside the job's turns, because it lists all objects of the partition.
-func (j *job) sweep(ctx context.Context) {
-	c := &j.cleaning
-	highest, err := remote.Highest(ctx, j.s.store, j.t.Folder().Key(remote.Lists))
-	if highest > j.t.List().Version {
-		j.begun.Store(false)
-	} else if err == nil {
-		var whole bool
-		if whole, err = j.s.Sweep(ctx, j.t.Folder(), c.cut); !whole {
-			j.suspect.Store(true)
-		}
+func (w *sweeper) visit(ctx context.Context, o remote.Object) error {
+	v, err := judge(o, w.refs)
+	if err != nil {
+		return err
 	}
-	j.note(ctx, &j.sweepFailure, err)
-	c.cut, c.failed = nil, err != nil
-	c.running.Store(false)
+	switch v {
+	case listed:
+		if o.Level == 0 && o.From <= w.seenTo {
+			w.seenTo = o.To
+		}
+	case garbage:
+		w.garbage = append(w.garbage, w.folder.Key(o.Name()))
+	}
+	if len(w.garbage) < garbageBatch {
+		return nil
+	}
+	return w.deleteGarbage(ctx)
 }
 
-// Sweep deletes the objects of a folder that no list and no backup can name any more. The list cut
-// must be committed and saved. An object can be added only by the list of its own version. So one
-// that is not newer than cut, and that cut lacks, is in no later list. That holds even if the
-// caller has been deposed. whole says that the bucket has all records of cut.
-func (s *Service) Sweep(ctx context.Context, f remote.Folder, cut *remote.List) (whole bool, err error) {
-	pinned, err := s.pinned(ctx, f)
-	if err == nil {
-		err = remote.Prune(ctx, s.store, f.Key(remote.Lists), cut.Version)
-	}
-	view := func(l *remote.List) remote.View { return remote.View{Cache: s.Cache, Folder: f, List: l}.Waiting(ctx) }
-	var garbage []string
-	flush := func() error {
-		keys := garbage
-		garbage = nil
-		return remote.Parallel(s.Clock, len(keys), deletions, func(i int) error { return s.store.Delete(ctx, keys[i]) })
-	}
-	found := cut.Start
-	judge := func(o remote.Object) error {
-		named, err := view(cut).Names(o)
-		if named && o.Level == 0 && o.From <= found {
-			found = o.To
-		}
-		for i := 0; i < len(pinned) && !named && err == nil; i++ {
-			if named, err = view(&pinned[i]).Names(o); errors.Is(err, bucket.ErrMissing) {
-				named, err = true, nil // The object waits for the end of that backup.
-			}
-		}
-		if named || err != nil {
-			return err
-		}
-		if garbage = append(garbage, f.Key(o.Name())); len(garbage) < 8*deletions {
-			return nil
-		}
-		return flush()
-	}
-	for _, part := range []string{remote.Records, remote.Pages} {
-		if err != nil {
-			return false, err
-		}
-		err = bucket.Each(ctx, s.store, f.Key(part), func(name string) error {
-			if o, ok := remote.ParseName(part + name); ok && o.Version <= cut.Version {
-				return judge(o)
-			}
-			return nil
-		})
-	}
-	return found >= cut.End, cmp.Or(err, flush())
-}
-
-// pinned returns the lists that backups have in a folder, and deletes those of deleted backups. It
-// lists the backups after the pins, because a backup exists before its pins do.
-func (s *Service) pinned(ctx context.Context, f remote.Folder) (lists []remote.List, err error) {
-	before := s.Sight().Backups
-	names, err := bucket.Names(ctx, s.store, f.Key(remote.Pins))
-	var now Sight
-	if err = cmp.Or(err, s.see(ctx, &now)); err != nil {
-		return nil, err
-	}
-	for _, name := range names {
-		var saved remote.Saved
-		if id, _, _ := strings.Cut(name, "."); hasBackup(now.Backups, id) {
-			saved, err = remote.Get[remote.Saved](ctx, s.store, f.Key(remote.Pins+name))
-			lists = append(lists, saved.List)
-		} else {
-			err = s.store.Delete(ctx, f.Key(remote.Pins+name))
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	for _, b := range before {
-		there := slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, b.ID()+".") })
-		if err == nil && !there && b.State == remote.Done && hasBackup(now.Backups, b.ID()) {
-			err = s.needsNoPin(ctx, b, f)
-		}
-	}
-	return lists, err
-}
-
-// needsNoPin returns an error if the manifest of a complete backup names a pin in a folder.
-func (s *Service) needsNoPin(ctx context.Context, b remote.Backup, f remote.Folder) error {
-	hash := func(f remote.Folder) uint64 { return crc64.Checksum([]byte(f), crc64.MakeTable(crc64.ECMA)) }
-	s.mu.Lock()
-	folders, known := s.pinsOf[b.ID()]
-	s.mu.Unlock()
-	if !known {
-		m, err := remote.Get[remote.Manifest](ctx, s.store, b.Key(remote.Done))
-		if err != nil {
-			return err
-		}
-		for _, t := range m.Topics {
-			for i, pin := range t.Partitions {
-				if pin.Name != "" {
-					folders = append(folders, hash(remote.FolderOf(t.ID, int32(i))))
-				}
-			}
-		}
-		slices.Sort(folders)
-		s.mu.Lock()
-		maps.DeleteFunc(s.pinsOf, func(id string, _ []uint64) bool { return !hasBackup(s.Sight().Backups, id) })
-		s.pinsOf[b.ID()] = folders
-		s.mu.Unlock()
-	}
-	if _, needs := slices.BinarySearch(folders, hash(f)); needs {
-		return fmt.Errorf("backup %s has lost its object in %s, so no records are deleted there: bring it back, or delete the backup", b.Name, f.Key(remote.Pins))
-	}
-	return nil
+func (w *sweeper) deleteGarbage(ctx context.Context) error {
+	keys := w.garbage
+	w.garbage = nil
+	return remote.Parallel(w.s.Clock, len(keys), parallelDeletions, func(i int) error {
+		return w.s.store.Delete(ctx, keys[i])
+	})
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/multiraft"
@@ -15,135 +14,111 @@ import (
 	"github.com/chronik-go/chronik/internal/segment/manifest"
 )
 
-const (
-	// roundObjects is how many objects of a partition one command adds at most.
-	roundObjects = 8
-	// companyInterval is how often groups' offsets and schemas are uploaded at least.
-	companyInterval = 10 * time.Minute
-)
+// objectsPerCommand is how many objects of a partition are uploaded at a time. One Raft command
+// then adds them to the list.
+const objectsPerCommand = 8
 
-// plan says up to which offset records may be uploaded, and whether some should be.
-func (j *job) plan(cfg *partition.TopicConfig, pin *pinning) (limit int64, due bool) {
-	now, list, tiering := j.s.Clock.Now(), j.t.List(), cfg.Tiering
-	limit, from := j.p.LastStable(), max(list.End, j.p.LogStart())
-	interval, steady := j.s.UploadInterval(), tiering.Enabled && !tiering.Paused
-	if j.accompanies.Load() {
-		interval, steady = min(interval, companyInterval), true
-	}
-	if !steady && pin == nil {
-		j.setDue(false)
-		return limit, false
-	}
-	waited, appends := now.Sub(time.UnixMilli(list.Uploaded)).Abs() >= interval, false
-	_ = j.t.Local(func(l *segment.Log) error { // A closed replica has nothing to upload.
-		st, lag := l.State(), tiering.Lag
-		if mirrors(list, cfg, st) {
-			stale := st.Holes > j.p.LogStart() && fingerprint(st.Cleaning) != list.Cleaned
-			due = waited && (from < limit || stale) || pin != nil && pin.end <= limit && (from < pin.end || stale)
-			return nil
-		}
-		if pin == nil && lag.Age != 0 && lag.Bytes != 0 && (lag.Age > 0 || lag.Bytes > 0) {
-			limit = min(limit, lag.Start(l, now))
-		}
-		switch appends = from < limit; {
-		case !appends:
-		case pin != nil && pin.end <= limit:
-			j.goal = pin.end
-		case from < j.goal:
-		case waited, tiering.Offloads && min(tiering.Local.Start(l, now), st.ClosedEnd) > from:
-			j.goal = limit
-		}
-		return nil
-	})
-	due = due || appends && j.worthAnObject(from, limit)
-	j.setDue(due)
-	return limit, due
-}
-
-func (j *job) setDue(due bool) {
-	j.s.mu.Lock()
-	defer j.s.mu.Unlock()
-	if !due {
-		j.dueSince = time.Time{}
-	} else if j.dueSince.IsZero() {
-		j.dueSince = j.s.Clock.Now()
-	}
-}
-
-func (j *job) worthAnObject(from, limit int64) bool {
-	return from < j.goal || bytesFrom(j.t, from)-bytesFrom(j.t, limit) >= j.s.ObjectBytes
-}
-
-func (j *job) state() (st segment.State, err error) {
-	err = j.t.Local(func(l *segment.Log) error {
-		st = l.State()
-		return nil
-	})
-	return st, err
-}
-
-// upload commits one round of objects with records below limit.
+// upload uploads records below limit, and commits a list that has them.
 func (j *job) upload(ctx context.Context, cfg *partition.TopicConfig, limit int64) error {
-	return j.change(ctx, func(next *remote.List) error {
-		before, err := j.state()
-		if err = cmp.Or(err, j.dropDeleted(ctx, next)); err != nil {
+	return j.changeList(ctx, func(next *remote.List) error {
+		st, err := j.localState()
+		if err != nil {
 			return err
 		}
-		if mirrors(next, cfg, before) {
-			return j.mirror(ctx, next)
-		}
-		if err := j.round(ctx, next, limit, j.worthAnObject); err != nil {
+		if err := j.dropDeleted(ctx, next); err != nil {
 			return err
 		}
-		after, err := j.state()
-		if mirrors(next, cfg, after) { // Compaction has just been turned on.
-			return segment.ErrReplaced
+		if replacedAsWhole(next, cfg, st) {
+			return j.uploadCompacted(ctx, next)
 		}
-		if next.End >= j.goal {
-			next.Uploaded = j.s.Clock.Now().UnixMilli()
-		}
-		if err == nil && !j.worthAnObject(next.End, limit) {
-			j.setDue(false) // It has caught up, though more may have come meanwhile.
-		}
-		return err
+		return j.uploadAppended(ctx, cfg, next, limit)
 	})
 }
 
-// round uploads objects at the same time, from the end of next on, and adds them to it. wanted is
-// asked before each.
-func (j *job) round(ctx context.Context, next *remote.List, limit int64, wanted func(from, limit int64) bool) error {
-	s, puts := j.s, clock.Group{Clock: j.s.Clock}
+// uploadAppended extends the list of a log that is not compacted.
+func (j *job) uploadAppended(ctx context.Context, cfg *partition.TopicConfig, next *remote.List, limit int64) error {
+	if err := j.uploadObjects(ctx, next, limit, j.worthAnObject); err != nil {
+		return err
+	}
+	st, err := j.localState()
+	if err != nil {
+		return err
+	}
+	if replacedAsWhole(next, cfg, st) { // Compaction was turned on during the upload.
+		return segment.ErrReplaced
+	}
+	if next.End >= j.goal {
+		next.Uploaded = j.s.Clock.Now().UnixMilli()
+	}
+	if !j.worthAnObject(next.End, limit) {
+		j.setDue(false) // The uploads have caught up, although more records may have come meanwhile.
+	}
+	return nil
+}
+
+// uploadUpTo uploads all records from the end of next up to an offset, and adds them to next.
+func (j *job) uploadUpTo(ctx context.Context, next *remote.List, end int64) error {
+	always := func(_, _ int64) bool { return true }
+	for next.End < end {
+		if err := j.uploadObjects(ctx, next, end, always); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// uploadObjects uploads up to objectsPerCommand objects at the same time, and adds them to next.
+// They have the records from the end of next on, below limit. wanted is asked before each object.
+func (j *job) uploadObjects(
+	ctx context.Context, next *remote.List, limit int64, wanted func(from, limit int64) bool,
+) error {
 	var objects []remote.Object
-	var errs [roundObjects]error
-	for at := next.End; at < limit && len(objects) < roundObjects && wanted(at, limit); {
-		if s.Busy() {
-			_ = clock.Sleep(ctx, s.Clock, s.Tick/4) // The upload notices the end of ctx.
-		}
-		failed := &errs[len(objects)]
-		buf, err := clock.Recv(s.Clock, ctx, s.buffers)
-		if *failed = err; err != nil {
-			break
-		}
-		o, data, err := j.build(buf, at, limit, s.ObjectBytes)
-		if *failed = err; err != nil {
-			s.buffers <- buf
+	var errs [objectsPerCommand]error // by object
+	puts := clock.Group{Clock: j.s.Clock}
+	for at := next.End; at < limit && len(objects) < objectsPerCommand && wanted(at, limit); {
+		i := len(objects)
+		o, data, err := j.nextObject(ctx, at, limit)
+		if err != nil {
+			errs[i] = err
 			break
 		}
 		o.Stamp(next.Version)
-		objects, at = append(objects, o), o.To
+		objects = append(objects, o)
+		at = o.To
 		puts.Go(func() {
-			*failed = j.put(ctx, o, data)
-			s.buffers <- data
+			errs[i] = j.put(ctx, o, data)
+			j.s.buffers <- data
 		})
 	}
 	puts.Wait()
 	if err := cmp.Or(errs[:]...); err != nil {
 		return err
 	}
-	return cmp.Or(j.add(ctx, next, objects...), j.describe(next))
+	if err := j.addObjects(ctx, next, objects...); err != nil {
+		return err
+	}
+	return j.describe(next)
 }
 
-// describe completes a list with what the local log knows about its records.
+// nextObject waits for a buffer, and builds the object that begins at from in it. Unless there is
+// an error, the caller must give data to Service.buffers.
+func (j *job) nextObject(ctx context.Context, from, limit int64) (o remote.Object, data []byte, err error) {
+	if j.s.Busy() {
+		_ = clock.Sleep(ctx, j.s.Clock, j.s.Tick/4) // The upload notices the end of ctx.
+	}
+	buf, err := clock.Recv(j.s.Clock, ctx, j.s.buffers)
+	if err != nil {
+		return o, nil, err
+	}
+	o, data, err = j.buildObject(buf, from, limit, j.s.ObjectBytes)
+	if err != nil {
+		j.s.buffers <- buf
+		return o, nil, err
+	}
+	return o, data, nil
+}
+
+// describe completes a list with the leader epochs and the holes of its records.
 func (j *job) describe(next *remote.List) error {
 	return j.t.Local(func(l *segment.Log) error {
 		epochs := next.Epochs.With(segment.Uploads{Log: l}.Epochs()).From(next.Start)
@@ -153,56 +128,83 @@ func (j *job) describe(next *remote.List) error {
 	})
 }
 
+// put stores an object or a page in the partition's folder, unless the job's term has ended.
 func (j *job) put(ctx context.Context, o remote.Object, data []byte) error {
-	if j.t.Term() != j.term {
+	if !j.leads() {
 		return multiraft.ErrNotLeader
 	}
-	err := j.s.store.Put(ctx, j.t.Folder().Key(o.Name()), data)
-	if err == nil {
-		j.steps.Add(1)
+	if err := j.s.store.Put(ctx, j.t.Folder().Key(o.Name()), data); err != nil {
+		return err
 	}
-	return err
+	j.steps.Add(1)
+	return nil
 }
 
-func (j *job) add(ctx context.Context, next *remote.List, objects ...remote.Object) error {
+// addObjects appends stored objects to next, and stores the pages that this fills.
+func (j *job) addObjects(ctx context.Context, next *remote.List, objects ...remote.Object) error {
+	putPage := func(page remote.Object, data []byte) error { return j.put(ctx, page, data) }
 	for _, o := range objects {
-		if err := next.Add(o, j.s.Fanout, func(page remote.Object, data []byte) error { return j.put(ctx, page, data) }); err != nil {
+		if err := next.Add(o, j.s.Fanout, putPage); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// build reads batches from an offset on, below limit, and makes an object of them. They have at
-// most so many bytes, unless there is only one. It uses the memory of buf.
-func (j *job) build(buf []byte, from, limit, most int64) (o remote.Object, data []byte, err error) {
+// buildObject makes an object of the local batches from an offset on, below limit. They have at
+// most maxBytes, unless there is only one. It uses the memory of buf if that is large enough.
+func (j *job) buildObject(buf []byte, from, limit, maxBytes int64) (o remote.Object, data []byte, err error) {
 	err = j.t.Local(func(l *segment.Log) error {
-		if from < l.State().Start {
-			return fmt.Errorf("the offsets from %d on are neither listed nor on this node: if that stays, trim the partition up to %d", from, l.State().Start)
+		batches, to, err := readBatches(l, buf, from, limit, maxBytes)
+		if err != nil {
+			return err
 		}
-		about := segment.Uploads{Log: l}
-		if size := min(about.BytesFrom(from), most); int64(cap(buf)) < size {
-			buf = make([]byte, 0, size+size/64) // with room for the index
+		aborted, err := l.Aborted(from, to)
+		if err != nil {
+			return err
 		}
-		batches, at := buf[:0], from
-		for at < limit && int64(len(batches)) < most {
-			b, next, err := l.Read(segment.Request{Offset: at, Limit: limit, MaxBytes: int(most) - len(batches), Exact: len(batches) > 0, Buf: batches[len(batches):]})
-			if err != nil {
-				return err
-			}
-			if next == at {
-				break
-			}
-			batches, at = append(batches, b...), min(next, limit)
-		}
-		aborted, err := l.Aborted(from, at)
-		if err == nil {
-			o, data, err = remote.Finish(batches, from, at, aborted, j.s.ChunkBytes, about.WrongTimes(from, at))
-		}
+		wrongTimes := segment.Uploads{Log: l}.WrongTimes(from, to)
+		o, data, err = remote.Finish(batches, from, to, aborted, j.s.ChunkBytes, wrongTimes)
 		return err
 	})
-	if o.Aged = o.Newest; o.Aged < 0 {
+	if err != nil {
+		return remote.Object{}, nil, err
+	}
+	o.Aged = o.Newest
+	if o.Aged < 0 { // The records have no timestamps.
 		o.Aged = j.s.Clock.Now().UnixMilli()
 	}
-	return o, data, err
+	return o, data, nil
+}
+
+// readBatches reads the batches for buildObject, and returns the offset that follows them.
+func readBatches(l *segment.Log, buf []byte, from, limit, maxBytes int64) (batches []byte, to int64, err error) {
+	if start := l.State().Start; from < start {
+		return nil, 0, fmt.Errorf("the offsets from %d on are neither listed nor on this node: "+
+			"if that stays, trim the partition up to %d", from, start)
+	}
+	size := min(segment.Uploads{Log: l}.BytesFrom(from), maxBytes)
+	if int64(cap(buf)) < size {
+		buf = make([]byte, 0, size+size/64) // with room for the index
+	}
+	batches = buf[:0]
+	to = from
+	for to < limit && int64(len(batches)) < maxBytes {
+		read, next, err := l.Read(segment.Request{
+			Offset:   to,
+			Limit:    limit,
+			MaxBytes: int(maxBytes) - len(batches),
+			Exact:    len(batches) > 0,
+			Buf:      batches[len(batches):],
+		})
+		if err != nil {
+			return nil, 0, err
+		}
+		if next == to { // The next batch does not fit.
+			break
+		}
+		batches = append(batches, read...)
+		to = min(next, limit)
+	}
+	return batches, to, nil
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 
-// Order gives any node an order about backups, once.
-func (c *Client) Order(o remote.Order) error {
+// Execute sends any node a command about backups, once.
+func (c *Client) Execute(o remote.Command) error {
 	k := c.AnyNode()
 	if k == nil {
 		return errRefused
@@ -44,9 +44,9 @@ func StartBackups(w *Load, b *checks.Bucket) {
 			for _, p := range w.Partitions {
 				b.Ordered[name][p] = p.AckedEnd
 			}
-			_ = c.Order(remote.Order{Create: name}) // The checks go by the bucket.
+			_ = c.Execute(remote.Command{Create: name}) // The checks go by the bucket.
 			if c.Rand.IntN(2) == 0 {
-				_ = c.Order(remote.Order{Delete: fmt.Sprint("b", c.Rand.IntN(n+1))})
+				_ = c.Execute(remote.Command{Delete: fmt.Sprint("b", c.Rand.IntN(n+1))})
 			}
 		}
 	})

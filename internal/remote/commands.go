@@ -8,7 +8,7 @@ import (
 
 // Tag is the tagged field in which Chronik's own tools talk about the bucket, in JSON. In
 // DescribeCluster it is empty or carries a Query, and the answer has a Status. In
-// IncrementalAlterConfigs it carries an Order, and the answer has a Result.
+// IncrementalAlterConfigs it carries a Command, and the answer has a Result.
 const Tag = 0x63_6862
 
 // Query narrows a Status. Release 0.4.0 ignores it.
@@ -90,8 +90,8 @@ func LastDone(all []Backup) (b Backup, ok bool) {
 	return b, false
 }
 
-// Order asks a cluster for one thing.
-type Order struct {
+// Command asks a cluster for one thing.
+type Command struct {
 	// Create and Delete are names of backups.
 	Create, Delete string `json:",omitempty"`
 	// Restore names a topic of the backup From, or a deleted one. As is its new name.
@@ -100,7 +100,7 @@ type Order struct {
 	Configs map[string]string `json:",omitempty"`
 }
 
-// Result is the answer to an Order.
+// Result is the answer to a Command.
 type Result struct {
 	Error string `json:",omitempty"`
 }
