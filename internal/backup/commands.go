@@ -32,7 +32,7 @@ func (s *Service) Execute(ctx context.Context, cmd remote.Command) error {
 	case cmd.Restore != "":
 		return s.restoreTopic(ctx, cmd)
 	case cmd.Delete != "":
-		return s.deleteBackup(ctx, cmd.Delete, withName(backups, cmd.Create+cmd.Delete))
+		return s.deleteBackup(ctx, cmd, backups)
 	}
 	return s.createBackup(ctx, cmd.Create, backups)
 }
@@ -92,10 +92,23 @@ func (s *Service) createBackup(ctx context.Context, name string, all []remote.Ba
 	return s.mark(ctx, remote.Backup{Name: name, Began: s.clock.Now()}, remote.Begun, nil)
 }
 
-// deleteBackup deletes the backups with a name, unless a restore may be reading them.
-func (s *Service) deleteBackup(ctx context.Context, name string, named []remote.Backup) error {
+// decideDelete returns the backups that a command deletes. There is at least one, or an error.
+func decideDelete(cmd remote.Command, all []remote.Backup) ([]remote.Backup, error) {
+	if cmd.Create != "" {
+		return nil, errors.New("a command can't both create and delete a backup: send two commands")
+	}
+	named := withName(all, cmd.Delete)
 	if len(named) == 0 {
-		return fmt.Errorf("there is no backup named %.120q", name)
+		return nil, fmt.Errorf("there is no backup named %.120q", cmd.Delete)
+	}
+	return named, nil
+}
+
+// deleteBackup deletes what decideDelete returns, unless a restore may be reading it.
+func (s *Service) deleteBackup(ctx context.Context, cmd remote.Command, all []remote.Backup) error {
+	named, err := decideDelete(cmd, all)
+	if err != nil {
+		return err
 	}
 	if named[0].State == remote.Done && s.restoreRuns(ctx) {
 		return errors.New("partitions are being restored, perhaps from this backup: " +

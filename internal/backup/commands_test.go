@@ -37,3 +37,22 @@ func TestANewBackupReplacesOnlyFailedOnes(t *testing.T) {
 		}
 	}
 }
+
+func TestACommandDeletesOnlyTheBackupsThatItNames(t *testing.T) {
+	mine := backups{byUser(2, remote.Failed), byUser(1, remote.Done)}
+	all := append(backups{bySchedule(3, remote.Done)}, mine...)
+	for name, c := range map[string]struct {
+		cmd     remote.Command
+		deleted backups
+		refusal string
+	}{
+		"all with the name": {remote.Command{Delete: "mine"}, mine, ""},
+		"an unknown name":   {remote.Command{Delete: "min"}, nil, "no backup named"},
+		"two names":         {remote.Command{Create: "mi", Delete: "ne"}, nil, "two commands"},
+	} {
+		deleted, err := decideDelete(c.cmd, all)
+		if !slices.Equal(deleted, c.deleted) || !says(err, c.refusal) {
+			t.Errorf("%s: %v and %v, want %v and %q", name, deleted, err, c.deleted, c.refusal)
+		}
+	}
+}
