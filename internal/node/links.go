@@ -17,9 +17,25 @@ func newLinks(c *Core) *link.Service {
 		Image: c.metadata.Image, Leader: c.view.Leader, Live: c.view.LiveNodes, Call: c.env.Peers.Call,
 		Coordinator: func(ctx context.Context, id string) (int32, error) { return broker.GroupCoordinator(ctx, c.broker, id) },
 		Dial: func(ctx context.Context, name, addr string) (link.Conn, error) {
-			return dial.Open(ctx, c.cfg.LinksDir, name, addr)
+			return dial.Open(systemDeadline{ctx, c.env.Clock.Now}, c.cfg.LinksDir, name, addr)
 		},
 	}))
+}
+
+// systemDeadline is a context with a deadline by the node's clock, which it reports by the
+// system's. Package net reads every deadline by that clock.
+type systemDeadline struct {
+	context.Context
+	now func() time.Time
+}
+
+// Deadline implements context.Context.
+func (c systemDeadline) Deadline() (time.Time, bool) {
+	at, ok := c.Context.Deadline()
+	if !ok {
+		return at, false
+	}
+	return time.Now().Add(at.Sub(c.now())), true
 }
 
 // registerLinks registers the metrics of each link.
