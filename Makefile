@@ -109,7 +109,7 @@ cluster: ## real processes, leaders killed -9 CYCLES times under load
 	CHRONIK_CLUSTER_CYCLES=$(CYCLES) $(GO) test ./test/cluster -count=1 -v -timeout 60m
 
 upgrade: MINUTES = 0
-upgrade: RELEASES = ca231d9d e197422 d31a3a6
+upgrade: RELEASES = e2732a96 ca231d9d e197422 d31a3a6
 upgrade: ## upgrade a cluster of each release under load, then further ones in every order for MINUTES
 	for from in $(RELEASES); do CHRONIK_UPGRADE_FROM=$$from CHRONIK_UPGRADE_MINUTES=$(MINUTES) CHRONIK_UPGRADE_SEED=$(SEED) $(GO) test ./test/upgrade -count=1 -v -timeout 0 || exit 1; done
 

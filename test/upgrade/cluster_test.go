@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/test/harness"
 )
 
@@ -25,7 +26,7 @@ import (
 // stuck.
 const bound = 2 * time.Minute
 
-// cluster is a cluster of three servers, of one release or of both.
+// cluster is a cluster of servers, of one release or of both.
 type cluster struct {
 	*harness.Cluster
 	t      *testing.T
@@ -34,6 +35,8 @@ type cluster struct {
 	runs   map[int]*build // by node
 	// own returns the flags that only one node has. It may be nil.
 	own func(*harness.Node) []string
+	// clock is the time of the nodes.
+	clock clock.Clock
 }
 
 // startCluster starts three servers. Their log files are as small as possible, so that a node that
@@ -48,13 +51,22 @@ func startCluster(t *testing.T, b *build, flags ...string) *cluster {
 // newCluster is startCluster without the start.
 func newCluster(t *testing.T, b *build, flags ...string) *cluster {
 	t.Helper()
-	nodes, err := harness.New(b.server, t.TempDir(), 3, append([]string{"--log-format", "json", "--wal-file-bytes", "32MiB", "--wal-max-bytes", "64MiB",
-		"--kafka-config", "group.initial.rebalance.delay.ms=100", "--kafka-config", "offsets.topic.num.partitions=8",
-		"--kafka-config", "group.consumer.heartbeat.interval.ms=500", "--kafka-config", "log.cleaner.backoff.ms=500"}, flags...)...)
+	return newClusterOf(t, b, t.TempDir(), 3, flags...)
+}
+
+// commonFlags are those of every node.
+var commonFlags = []string{"--log-format", "json", "--wal-file-bytes", "32MiB", "--wal-max-bytes", "64MiB",
+	"--kafka-config", "group.initial.rebalance.delay.ms=100", "--kafka-config", "offsets.topic.num.partitions=8",
+	"--kafka-config", "group.consumer.heartbeat.interval.ms=500", "--kafka-config", "log.cleaner.backoff.ms=500"}
+
+// newClusterOf returns a cluster of some nodes, whose data directories and logs are in dir.
+func newClusterOf(t *testing.T, b *build, dir string, size int, flags ...string) *cluster {
+	t.Helper()
+	nodes, err := harness.New(b.server, dir, size, slices.Concat(commonFlags, flags)...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &cluster{Cluster: nodes, t: t, runs: map[int]*build{}}
+	c := &cluster{Cluster: nodes, t: t, runs: map[int]*build{}, clock: clock.System{}}
 	for _, n := range nodes.Nodes {
 		c.runs[n.ID] = b
 	}
@@ -81,12 +93,18 @@ func (c *cluster) use(n *harness.Node, b *build) {
 
 // startAll starts the nodes of a new cluster, and its client.
 func (c *cluster) startAll() {
-	t := c.t
-	t.Helper()
+	c.t.Helper()
 	for _, n := range c.Nodes {
 		c.use(n, c.runs[n.ID])
 	}
 	c.within("the start of all nodes", c.Start)
+	c.connect()
+}
+
+// connect makes the cluster's client.
+func (c *cluster) connect() {
+	t := c.t
+	t.Helper()
 	var err error
 	c.client, err = kgo.NewClient(kgo.SeedBrokers(c.Brokers()...), kgo.MetadataMinAge(50*time.Millisecond), kgo.DialTimeout(2*time.Second), kgo.DisableIdempotentWrite())
 	if err != nil {
@@ -149,7 +167,7 @@ func (c *cluster) versions() string {
 	var out []string
 	for _, n := range c.Nodes {
 		name := "old"
-		if c.runs[n.ID] == newer {
+		if c.runs[n.ID] != older {
 			name = "new"
 		}
 		out = append(out, name)
@@ -341,6 +359,15 @@ func (c *cluster) must(b *build, input string, args ...string) string {
 	}
 	return out
 }
+
+// chronik is must, with the command of the release that the first node runs.
+func (c *cluster) chronik(input string, args ...string) string {
+	c.t.Helper()
+	return c.must(c.runs[c.Nodes[0].ID], input, args...)
+}
+
+// replicas returns the replication factor of topics.
+func (c *cluster) replicas() int16 { return int16(min(3, len(c.Nodes))) }
 
 // offsets returns the first and the end offset of each partition of a topic.
 func (c *cluster) offsets(ctx context.Context, topic string) (starts, ends map[int32]int64, err error) {

@@ -28,8 +28,8 @@ type step struct {
 }
 
 // script uses every command that talks to a cluster and that the previous release has, as people
-// and their scripts do. PLAN and LINES stand for files, DIR for a folder, and ADMIN for the admin
-// address of a node.
+// and their scripts do. PLAN and LINES stand for files, DIR for a folder, ADMIN for the admin
+// address of a node, and REGISTRY for its schema registry.
 func script(t *testing.T) []step {
 	known := commands(t, older, nil)
 	return slices.DeleteFunc([]step{
@@ -111,6 +111,15 @@ func script(t *testing.T) []step {
 		{args: "cert node 1 localhost --ca-dir DIR/ca --out DIR/node", grows: true},
 		{args: "cert client ann --ca-dir DIR/ca --out DIR/ann", grows: true},
 		{args: "cert revoke ann --ca-dir DIR/ca"},
+		{args: "schema register orders-value - --type avro --registry REGISTRY", input: avroSchema(1), exact: true},
+		{args: "schema check orders-value - --type avro --registry REGISTRY", input: avroSchema(2), exact: true},
+		{args: "schema check orders-value - --type avro --registry REGISTRY", input: `"string"`, fails: true},
+		{args: "schema register orders-value - --type avro --registry REGISTRY -o json", input: avroSchema(2), exact: true},
+		{args: "schema compatibility orders-value --set full --registry REGISTRY", exact: true},
+		{args: "schema show --id 1 --registry REGISTRY", exact: true},
+		{args: "schema delete orders-value 1 --registry REGISTRY", exact: true},
+		{args: "schema list orders-value --deleted --registry REGISTRY", exact: true},
+		{args: "cluster abandon-disk 3 --execute", fails: true}, // the node has its disk
 		{args: "ready --admin-addr ADMIN"},
 		{args: "topic delete spare other", exact: true},
 		{args: "topic delete spare", fails: true},
@@ -134,7 +143,8 @@ var alone = []string{"cluster up", "completion bash", "completion fish", "comple
 func (c *cluster) play(b *build, steps []step) []string {
 	c.t.Helper()
 	dir := c.t.TempDir()
-	files := strings.NewReplacer("PLAN", filepath.Join(dir, "plan.json"), "LINES", filepath.Join(dir, "lines"), "DIR", dir, "ADMIN", c.Nodes[0].Admin)
+	files := strings.NewReplacer("PLAN", filepath.Join(dir, "plan.json"), "LINES", filepath.Join(dir, "lines"), "DIR", dir, "ADMIN", c.Nodes[0].Admin,
+		"REGISTRY", registryURL(c.Nodes[0]))
 	for name, content := range map[string]string{"lines": "first\nsecond\n",
 		"plan.json": `{"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[3,1,2]},{"topic":"orders","partition":1,"replicas":[1,2]}]}`} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o644); err != nil {
@@ -182,9 +192,18 @@ func shape(text string) string {
 func TestCommandsAndScriptsGoOn(t *testing.T) {
 	needsBuilds(t)
 	steps := script(t)
-	want := startCluster(t, older).play(older, steps)
+	start := func(b *build) *cluster {
+		c := newCluster(t, b)
+		if older.release >= v040 {
+			c.addRegistry()
+			c.own = registryFlags
+		}
+		c.startAll()
+		return c
+	}
+	want := start(older).play(older, steps)
 	for _, b := range []*build{older, newer} {
-		got := startCluster(t, newer).play(b, steps)
+		got := start(newer).play(b, steps)
 		for i := range want {
 			empty := fmt.Sprintf("chronik %s\n%s", steps[i].args, shape("[]\n"))
 			if got[i] != want[i] && !(steps[i].grows && contains(got[i], want[i])) && !(steps[i].ends && (got[i] == empty || want[i] == empty)) {

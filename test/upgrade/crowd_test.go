@@ -10,9 +10,9 @@ import (
 )
 
 // TestOldServersTakeWhatTheyCanKnowOfManyProducers lets more idempotent producers write to a
-// partition than the previous release can remember, while a server of that release is away. It
+// partition than the first releases can remember, while a server of the previous release is away. It
 // returns, takes over the state of a newer leader, and leads. It must then recognize the retries of
-// as many producers as it can remember.
+// as many producers as it can remember, which from 0.4.0 on are all of them.
 func TestOldServersTakeWhatTheyCanKnowOfManyProducers(t *testing.T) {
 	needsBuilds(t)
 	const most, crowd = 10_000, 10_300
@@ -58,7 +58,9 @@ func TestOldServersTakeWhatTheyCanKnowOfManyProducers(t *testing.T) {
 		}
 		return nil
 	})
-	all.list = all.list[crowd-most+100:]
+	if older.release < v040 {
+		all.list = all.list[crowd-most+100:]
+	}
 	all.retry()
 	r.load.finish()
 }

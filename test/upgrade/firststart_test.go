@@ -37,6 +37,10 @@ type lonely struct {
 	open   *kmsg.EndTxnRequest         // commits the transaction that is open; nil if the release has none
 }
 
+func newLonely(t *testing.T, addr string) *lonely {
+	return &lonely{t: t, addr: addr, values: map[string]map[int64]string{busyTopic: {}, txnTopic: {}}, latest: map[string]string{}}
+}
+
 const (
 	busyTopic, keyTopic, txnTopic = "busy", "keys", "transfers"
 	openValue                     = "in the open transaction"
@@ -80,7 +84,7 @@ func (l *lonely) fill(ctx context.Context) {
 	var offsets kadm.Offsets
 	offsets.AddOffset(busyTopic, 0, 41, -1)
 	l.must(admin.CommitAllOffsets(ctx, "readers", offsets))
-	if older.first {
+	if older.release == v010 {
 		return
 	}
 	for i := range 4 {
@@ -255,6 +259,12 @@ func startHere(t *testing.T, disk *vfs.Mem) *node.Node {
 	if err != nil {
 		t.Fatal(err)
 	}
+	awaitReady(t, n)
+	return n
+}
+
+func awaitReady(t *testing.T, n *node.Node) {
+	t.Helper()
 	select {
 	case <-n.Ready():
 	case <-n.Failed():
@@ -262,7 +272,6 @@ func startHere(t *testing.T, disk *vfs.Mem) *node.Node {
 	case <-time.After(bound):
 		t.Fatalf("the node waits for %s", n.Waiting())
 	}
-	return n
 }
 
 // interrupt starts a node on a copy of a disk. It returns the disk as a power cut before the
@@ -309,7 +318,7 @@ func TestAnInterruptedFirstStartLosesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := nodes.Nodes[0]
-	l := &lonely{t: t, addr: n.Kafka, values: map[string]map[int64]string{busyTopic: {}, txnTopic: {}}, latest: map[string]string{}}
+	l := newLonely(t, n.Kafka)
 	l.fill(ctx)
 	l.write(ctx, n.Kill)
 	disk := inMemory(t, n.Dir)

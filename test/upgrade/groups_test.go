@@ -24,21 +24,33 @@ type idleGroups struct {
 
 const idleTopic = "plain" // the topic of these offsets
 
-func commitOffsets(c *cluster, n int) *idleGroups {
-	c.t.Helper()
+// idleGroupsOf returns the first n groups, with the offsets that commitOffsets commits.
+func idleGroupsOf(c *cluster, n int) *idleGroups {
 	g := &idleGroups{c: c, committed: map[string]map[int32]kadm.Offset{}}
 	for i := range n {
 		name := fmt.Sprintf("idle-%d", i)
-		offsets, told := kadm.Offsets{}, map[int32]kadm.Offset{}
+		told := map[int32]kadm.Offset{}
 		for part := range int32(3) {
 			told[part] = kadm.Offset{Topic: idleTopic, Partition: part, At: int64(i) + int64(part), LeaderEpoch: int32(i%3) - 1, Metadata: fmt.Sprintf("%s's mark %d", name, part)}
-			offsets.Add(told[part])
 		}
 		g.committed[name] = told
-		c.eventually("committing for "+name, func(ctx context.Context) error { return c.admin.CommitAllOffsets(ctx, name, offsets) })
 	}
 	return g
 }
+
+func commitOffsets(c *cluster, n int) *idleGroups {
+	c.t.Helper()
+	g := idleGroupsOf(c, n)
+	for name, told := range g.committed {
+		c.eventually("committing for "+name, func(ctx context.Context) error {
+			return c.admin.CommitAllOffsets(ctx, name, kadm.Offsets{idleTopic: told})
+		})
+	}
+	return g
+}
+
+// in returns the same offsets, as another cluster must have them.
+func (g *idleGroups) in(c *cluster) *idleGroups { return &idleGroups{c: c, committed: g.committed} }
 
 // check fetches all committed offsets and compares them.
 func (g *idleGroups) check() {
@@ -278,7 +290,7 @@ func setConfigs(c *cluster) {
 			config, set string
 		}{
 			{kmsg.ConfigResourceTypeBroker, "", "log.cleaner.io.max.bytes.per.second", "50000000"},
-			{kmsg.ConfigResourceTypeBroker, "2", "log.scrub.bytes.per.second", "4000000"},
+			{kmsg.ConfigResourceTypeBroker, fmt.Sprint(c.Nodes[len(c.Nodes)/2].ID), "log.scrub.bytes.per.second", "4000000"},
 			{kmsg.ConfigResourceTypeTopic, "plain", "max.message.bytes", "2000000"},
 			{kmsg.ConfigResourceTypeGroupConfig, "consumer-members", "consumer.session.timeout.ms", "55000"},
 		} {

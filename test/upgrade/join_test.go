@@ -53,7 +53,7 @@ func TestNodesJoinAcrossReleases(t *testing.T) {
 // upgraded.
 func TestNodeZeroJoinsOnceTheClusterIsUpgraded(t *testing.T) {
 	needsBuilds(t)
-	if !older.first && !older.second {
+	if older.release > v020 {
 		t.Skip("this release knows nodes with id 0")
 	}
 	c := startCluster(t, older)

@@ -14,12 +14,16 @@
 //   - configs are the same, and no node has found damage or a difference between replicas;
 //   - topics can be created, changed, grown, moved and deleted.
 //
+// From release 0.4.0 on, the cluster also has schemas, share groups, streams groups, a tiered topic,
+// backups and a link. After each server they are as they were, and do further work.
+//
 // New servers catch up from old ones and the other way round, and a server of each release joins a
 // cluster of the other. A server of the old release refuses the directories that this build has
 // opened if their format is newer, and otherwise serves all of their data.
 //
 // These tests run only if CHRONIK_UPGRADE_MINUTES is set, because the previous release has to be
-// built first.
+// built first. TestStoredDirectoriesOpen always runs: it reads what each release has left in
+// testdata/stored.
 package upgrade
 
 import (
@@ -40,13 +44,36 @@ import (
 	"github.com/chronik-go/chronik/internal/long"
 )
 
-// The commits of the releases. The tests speak of the one that they run with as the previous
-// release.
+// release is a released version of Chronik. Later ones are greater. The tests speak of the one that
+// they run with as the previous release.
+type release int
+
 const (
-	firstRelease  = "d31a3a6a30b9cb93c5215f30b27c4198f5a34e33"
-	secondRelease = "e197422a4b54"
-	releaseBefore = "ca231d9d"
+	v010 release = iota
+	v020
+	v030
+	v040
+	unreleased
+
+	releaseBefore = unreleased - 1
 )
+
+var releases = [unreleased]struct{ version, commit string }{
+	v010: {"0.1.0", "d31a3a6a30b9"},
+	v020: {"0.2.0", "e197422a4b54"},
+	v030: {"0.3.0", "ca231d9d"},
+	v040: {"0.4.0", "e2732a96"},
+}
+
+// releaseOf returns the release of a commit, given by its full hash.
+func releaseOf(commit string) release {
+	for r := range unreleased {
+		if strings.HasPrefix(commit, releases[r].commit) {
+			return r
+		}
+	}
+	return unreleased
+}
 
 const (
 	envMinutes = "CHRONIK_UPGRADE_MINUTES" // how long to upgrade further clusters; 0 runs the short form
@@ -59,8 +86,7 @@ type build struct {
 	name, tree      string
 	server, chronik string
 	flags           []string // flags for its servers that the previous release does not have
-	first           bool     // it is the first release, d31a3a6
-	second          bool     // it is the second release, e197422
+	release         release
 }
 
 // format returns the version of the write-ahead log that the release writes.
@@ -78,6 +104,7 @@ var older, newer *build
 
 func TestMain(m *testing.M) {
 	os.Exit(func() int {
+		long.Together(3)
 		if os.Getenv(envMinutes) == "" {
 			return m.Run()
 		}
@@ -90,7 +117,6 @@ func TestMain(m *testing.M) {
 			fmt.Fprintln(os.Stderr, err)
 			return 1
 		}
-		long.Together(3)
 		return m.Run()
 	}())
 }
@@ -139,7 +165,7 @@ func buildBoth(dir string) (before, this *build, err error) {
 func buildBefore(root string) (*build, error) {
 	commit := os.Getenv(envFrom)
 	if commit == "" {
-		commit = releaseBefore
+		commit = releases[releaseBefore].commit
 	}
 	full, err := git(root, "rev-parse", "--verify", "--quiet", commit+"^{commit}")
 	if err != nil {
@@ -168,7 +194,7 @@ func buildBefore(root string) (*build, error) {
 		if err := os.RemoveAll(tree + ".part"); err != nil {
 			return nil, err
 		}
-		if err := unpack(archive, tree+".part"); err != nil {
+		if err := unpack(bytes.NewReader(archive), tree+".part"); err != nil {
 			return nil, err
 		}
 		if err := os.Rename(tree+".part", tree); err != nil {
@@ -177,14 +203,14 @@ func buildBefore(root string) (*build, error) {
 	}
 	b, err := compile("the previous release", tree, filepath.Join(dir, "bin"))
 	if err == nil {
-		b.first, b.second = commit == firstRelease, strings.HasPrefix(commit, secondRelease)
+		b.release = releaseOf(commit)
 	}
 	return b, err
 }
 
 // compile builds the commands of a tree into dir, unless they exist already.
 func compile(name, tree, dir string) (*build, error) {
-	b := &build{name: name, tree: tree, server: filepath.Join(dir, "chronik-server"), chronik: filepath.Join(dir, "chronik")}
+	b := &build{name: name, tree: tree, release: unreleased, server: filepath.Join(dir, "chronik-server"), chronik: filepath.Join(dir, "chronik")}
 	if _, err := os.Stat(b.server); err == nil {
 		return b, nil
 	}
@@ -212,14 +238,15 @@ func git(dir string, args ...string) ([]byte, error) {
 	return out, nil
 }
 
-func unpack(archive []byte, dir string) error {
-	for r := tar.NewReader(bytes.NewReader(archive)); ; {
+// unpack writes the directories and files of a tar archive into dir.
+func unpack(archive io.Reader, dir string) error {
+	for r := tar.NewReader(archive); ; {
 		h, err := r.Next()
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("git archive: %w", err)
+			return fmt.Errorf("reading an archive: %w", err)
 		}
 		path := filepath.Join(dir, filepath.FromSlash(h.Name))
 		switch h.Typeflag {

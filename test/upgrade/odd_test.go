@@ -76,7 +76,7 @@ func (o *oddTopics) more() {
 				if n := len(of[part]); n > 0 && offset <= of[part][n-1].offset {
 					return err // a duplicate of an earlier round, recognized by the producer's sequence
 				}
-				of[part] = append(of[part], taken{shape.Name, raw, offset, at, o.c.runs[int(leader)].first})
+				of[part] = append(of[part], taken{shape.Name, raw, offset, at, o.c.runs[int(leader)].release == v010})
 				return err
 			})
 		}

@@ -34,7 +34,7 @@ type guarded struct {
 // the commands of each release change her password.
 func TestPermissionsGoOnBehindOneAddress(t *testing.T) {
 	needsBuilds(t)
-	if older.first {
+	if older.release == v010 {
 		t.Skip("the first release has no permissions")
 	}
 	ports, err := freeport.Ports(3)
@@ -72,7 +72,7 @@ func TestPermissionsGoOnBehindOneAddress(t *testing.T) {
 			g.check(n)
 		}
 	}
-	(&round{cluster: g.cluster}).healthy()
+	g.healthy()
 }
 
 func (g *guarded) addr(n *harness.Node) string {

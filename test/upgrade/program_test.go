@@ -57,7 +57,7 @@ func TestProgramsGoOn(t *testing.T) {
 }
 
 func programFiles() []string {
-	if older.first {
+	if older.release == v010 {
 		return []string{programSource}
 	}
 	return []string{programSource, settingsSource}

@@ -43,8 +43,8 @@ func (p plan) String() string {
 func TestServersAreReplacedOneByOne(t *testing.T) {
 	needsBuilds(t)
 	plans := []plan{{order: []int{0, 1, 2}, away: true, producers: 150}, {order: []int{2, 0, 1}, kill: true, producers: 150}}
-	if (older.first || older.second) && number(t, envMinutes, 0) == 0 {
-		plans = plans[:1] // the short form has both for the release before only
+	if older.release < v030 && number(t, envMinutes, 0) == 0 {
+		plans = plans[:1] // the short form has both for the later releases only
 	}
 	for _, p := range plans {
 		t.Run(p.String(), func(t *testing.T) {
@@ -71,12 +71,16 @@ type round struct {
 	members   *members
 	configs   configs
 	aged      *aged
+	features  *features // nil before 0.4.0
 	stage     int
 }
 
 func upgrade(t *testing.T, p plan) {
-	c := startCluster(t, older)
-	r := &round{cluster: c, store: fill(c), odd: fillOdd(c), producers: startProducers(c, p.producers), idle: commitOffsets(c, 20), aged: fillAged(c)}
+	c := newCluster(t, older)
+	f := prepareFeatures(c)
+	c.startAll()
+	r := &round{cluster: c, features: f, store: fill(c), odd: fillOdd(c), producers: startProducers(c, p.producers), idle: commitOffsets(c, 20), aged: fillAged(c)}
+	r.features.fill()
 	r.load = startLoad(c)
 	r.members = joinGroups(c, ordersTopic, ordersPartitions)
 	setConfigs(c)
@@ -108,6 +112,10 @@ func upgrade(t *testing.T, p plan) {
 	r.odd.checkTimes()
 	c.keepMetrics(names)
 	r.load.finish()
+	if restored := r.features.finish(); restored != nil {
+		r.store.in(restored).check()
+		r.idle.in(restored).check()
+	}
 	sameFormat := older.format(t) == newer.format(t)
 	if sameFormat {
 		r.goBack(p.kill)
@@ -133,6 +141,7 @@ func (r *round) goBack(kill bool) {
 	r.store.check()
 	r.producers.retry()
 	r.idle.check()
+	r.features.goOn()
 	r.healthy()
 }
 
@@ -184,6 +193,7 @@ func (r *round) check() {
 	r.producers.retry()
 	r.idle.check()
 	r.members.check()
+	r.features.goOn()
 	r.configs.keep(r.cluster)
 	r.healthy()
 	r.t.Logf("%s: all is as it was (looked for %v)", r.versions(), time.Since(began).Round(time.Millisecond))
@@ -245,18 +255,18 @@ func (r *round) agree() {
 }
 
 // healthy fails the test if the metrics of a node report damage, or bad data from another node.
-func (r *round) healthy() {
-	r.t.Helper()
-	for _, n := range r.Nodes {
+func (c *cluster) healthy() {
+	c.t.Helper()
+	for _, n := range c.Nodes {
 		var m map[string]float64
-		r.eventually("metrics", func(ctx context.Context) (err error) {
+		c.eventually("metrics", func(ctx context.Context) (err error) {
 			m, err = n.Metrics(ctx)
 			return err
 		})
 		for _, name := range []string{"chronik_replicas_fenced", "chronik_damaged_partitions", "chronik_damage_found_total", "chronik_diverged_partitions",
 			"chronik_divergence_unequal_total", "chronik_scrub_log_damage_total"} {
 			if v, ok := m[name]; !ok || v != 0 {
-				r.t.Fatalf("%s: node %d has %s %v (known: %v)", r.versions(), n.ID, name, v, ok)
+				c.t.Fatalf("%s: node %d has %s %v (known: %v)", c.versions(), n.ID, name, v, ok)
 			}
 		}
 	}

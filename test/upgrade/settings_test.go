@@ -22,7 +22,7 @@ import (
 type server struct {
 	t      *testing.T
 	dir    string // its data directory
-	ports  []int  // for Kafka, raft and admin
+	ports  []int  // for Kafka, raft, admin and schemas
 	values map[string]string
 }
 
@@ -32,7 +32,7 @@ var settingLine = regexp.MustCompile(`(?m)^ +--([a-z-]+)( [a-z@:=,.]+)? .*\((CHR
 // default if there is one.
 func newServer(t *testing.T) *server {
 	t.Helper()
-	ports, err := freeport.Ports(3)
+	ports, err := freeport.Ports(4)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,8 +42,10 @@ func newServer(t *testing.T) *server {
 		"advertised-kafka-addr": s.kafka(), "one-address": "true", "admin-addr": fmt.Sprintf("127.0.0.1:%d", ports[2]), "data-dir": s.dir, "rack": "r1",
 		"auto-create-topics": "false", "num-partitions": "3", "replication-factor": "1", "memory-limit": "2GiB", "log-format": "json", "log-level": "warn",
 		"peer-tls": "off", "certificate-names": "DEFAULT", "metrics-access": "everyone", "console-access": "everyone",
-		"audit-log": filepath.Join(t.TempDir(), "audit.log")}
-	secured := []string{"certs-dir", "peer-names", "bootstrap-user-file"} // need certificates, or close the cluster to this test
+		"audit-log": filepath.Join(t.TempDir(), "audit.log"), "schema-registry-addr": fmt.Sprintf("127.0.0.1:%d", ports[3]),
+		"schema-registry-access": "everyone", "remote-url": "file://" + t.TempDir(), "links-dir": t.TempDir(), "take-over": "false"}
+	secured := []string{"certs-dir", "client-ca", "peer-names", "bootstrap-user-file", "metrics-token-file"} // need secrets, or close the cluster to this test
+	restoring := []string{"restore", "restore-from"}                                                         // features.finish uses these
 	out, err := exec.Command(older.server, "--help").CombinedOutput()
 	if err != nil {
 		t.Fatalf("--help of the previous release: %v\n%s", err, out)
@@ -58,7 +60,7 @@ func newServer(t *testing.T) *server {
 			value = otherwise
 		}
 		switch {
-		case flag == "config" || flag == "kafka-config" || slices.Contains(secured, flag): // set by each test, or by none
+		case flag == "config" || flag == "kafka-config" || slices.Contains(secured, flag) || slices.Contains(restoring, flag): // set by each test, or by none
 		case value == "":
 			t.Errorf("the previous release has the setting --%s, but this test has no value for it", flag)
 		default:

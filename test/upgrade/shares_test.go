@@ -9,8 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// While there is an older node, nobody can join a share group, and a new node says that there
-// is none, also if the older one coordinates the id. chronik group asks that about unknown groups.
+// While there is a node from before 0.4.0, nobody can join a share group. A new node says that a
+// group does not exist, also if an older one coordinates the id. chronik group asks that about
+// unknown groups.
 func TestShareGroupsWaitForTheLastNode(t *testing.T) {
 	needsBuilds(t)
 	c := startCluster(t, older, "--one-address", "--kafka-config", "offsets.topic.num.partitions=3")
@@ -22,7 +23,7 @@ func TestShareGroupsWaitForTheLastNode(t *testing.T) {
 		client := c.ask(n)
 		defer client.Close()
 		want := kerr.CoordinatorNotAvailable.Code
-		if i == len(c.Nodes)-1 {
+		if i == len(c.Nodes)-1 || older.release >= v040 {
 			want = 0
 		}
 		c.eventually(c.versions(), func(ctx context.Context) error {

@@ -10,11 +10,12 @@ import (
 )
 
 // TestAThrottleHoldsUntilItsReplicaIsNeeded starts a node that is far behind and may receive
-// nothing. Then the other follower dies. Beside an old leader the operator must lift the throttle.
+// nothing. Then the other follower dies. Beside a leader of 0.3.0 the operator must lift the
+// throttle.
 func TestAThrottleHoldsUntilItsReplicaIsNeeded(t *testing.T) {
 	needsBuilds(t)
-	if older.first || older.second || number(t, envMinutes, 0) == 0 {
-		t.Skip("only the long form has this, and only for the release before")
+	if older.release < v030 || number(t, envMinutes, 0) == 0 {
+		t.Skip("only the long form has this, and only from 0.3.0 on")
 	}
 	t.Run("old leader", func(t *testing.T) { throttledFollower(t, older) })
 	t.Run("new leader", func(t *testing.T) { throttledFollower(t, newer) })
@@ -52,7 +53,7 @@ func throttledFollower(t *testing.T, others *build) {
 	if logged(away, mark, `"snapshot staged","topic":"`+bulkTopic+`"`) > 0 {
 		t.Fatal("the follower has caught up in spite of its throttle")
 	}
-	if c.stop(other, true); others == older {
+	if c.stop(other, true); others.release == v030 {
 		c.must(older, "", "reassign", "throttle", "none")
 	}
 	c.within("writing with the follower", func(ctx context.Context) error {

@@ -93,21 +93,38 @@ type store struct {
 	c     *cluster
 	kinds []kind
 	sent  map[string][][]written
+	at    time.Time // of the writing
 }
+
+// storeAt returns the records that fill writes at a time.
+func storeAt(c *cluster, at time.Time) *store {
+	s := &store{c: c, kinds: kinds(), sent: map[string][][]written{}, at: at}
+	for _, k := range s.kinds {
+		sent := make([][]written, k.partitions)
+		for part := range k.partitions {
+			for i := range k.records {
+				sent[part] = append(sent[part], k.record(part, i, at))
+			}
+		}
+		s.sent[k.name] = sent
+	}
+	return s
+}
+
+// in returns the same records, as another cluster must have them.
+func (s *store) in(c *cluster) *store { return storeAt(c, s.at) }
 
 // fill creates a topic of each kind and writes to all of them.
 func fill(c *cluster) *store {
 	c.t.Helper()
-	s := &store{c: c, kinds: kinds(), sent: map[string][][]written{}}
+	s := storeAt(c, time.Now())
 	for _, k := range s.kinds {
 		s.create(k)
 	}
 	var all sync.WaitGroup
 	failed := make(chan error, len(s.kinds))
 	for _, k := range s.kinds {
-		sent := make([][]written, k.partitions)
-		s.sent[k.name] = sent
-		all.Go(func() { failed <- s.write(k, sent) })
+		all.Go(func() { failed <- s.write(k) })
 	}
 	all.Wait()
 	for range s.kinds {
@@ -128,7 +145,7 @@ func (s *store) create(k kind) {
 	c.t.Helper()
 	configs := strings.Fields(k.configs)
 	if k.byCommand {
-		args := []string{"topic", "create", k.name, "-p", fmt.Sprint(k.partitions), "-r", "3"}
+		args := []string{"topic", "create", k.name, "-p", fmt.Sprint(k.partitions), "-r", fmt.Sprint(c.replicas())}
 		for _, set := range configs {
 			args = append(args, "-c", set)
 		}
@@ -138,7 +155,7 @@ func (s *store) create(k kind) {
 	c.create(k.name, k.partitions, configs...)
 }
 
-// create creates a topic with three replicas of each partition.
+// create creates a topic with three replicas of each partition, or one on each node.
 func (c *cluster) create(name string, partitions int32, configs ...string) {
 	c.t.Helper()
 	set := map[string]*string{}
@@ -147,7 +164,7 @@ func (c *cluster) create(name string, partitions int32, configs ...string) {
 		set[name] = &value
 	}
 	c.eventually("creating "+name, func(ctx context.Context) error {
-		if _, err := c.admin.CreateTopic(ctx, partitions, 3, set, name); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) { // it exists if an earlier answer was lost
+		if _, err := c.admin.CreateTopic(ctx, partitions, c.replicas(), set, name); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) { // it exists if an earlier answer was lost
 			return err
 		}
 		return nil
@@ -155,7 +172,7 @@ func (c *cluster) create(name string, partitions int32, configs ...string) {
 }
 
 // write writes the records of a topic, a few in each batch.
-func (s *store) write(k kind, sent [][]written) error {
+func (s *store) write(k kind) error {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(s.c.Brokers()...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(k.codec),
 		kgo.ProducerBatchMaxBytes(4096), kgo.MetadataMinAge(50*time.Millisecond))
 	if err != nil {
@@ -164,12 +181,9 @@ func (s *store) write(k kind, sent [][]written) error {
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(s.c.t.Context(), bound)
 	defer cancel()
-	now := time.Now()
 	var records []*kgo.Record
 	for part := range k.partitions {
-		for i := range k.records {
-			w := k.record(part, i, now)
-			sent[part] = append(sent[part], w)
+		for _, w := range s.sent[k.name][part] {
 			records = append(records, &kgo.Record{Topic: k.name, Partition: part, Key: w.key, Value: w.value, Headers: w.headers, Timestamp: w.at})
 		}
 	}

@@ -44,7 +44,7 @@ type writer struct {
 // read all partitions, so that nodes of each release forward requests to the other.
 func TestTransactionsGoOnBehindOneAddress(t *testing.T) {
 	needsBuilds(t)
-	if older.first {
+	if older.release == v010 {
 		t.Skip("the first release has neither transactions nor certificates")
 	}
 	certs, err := harness.NewTLS(t.TempDir(), 3)
@@ -76,7 +76,7 @@ func TestTransactionsGoOnBehindOneAddress(t *testing.T) {
 		l.transact(func() {})
 		l.check()
 	}
-	(&round{cluster: c}).healthy()
+	c.healthy()
 }
 
 // clientOf returns a client that knows one node.
@@ -213,7 +213,7 @@ func (l *ledger) check() {
 // to end the largest transaction that a coordinator of this build has let begin.
 func TestThePreviousReleaseEndsTheLargestTransaction(t *testing.T) {
 	needsBuilds(t)
-	if older.first {
+	if older.release == v010 {
 		t.Skip("the first release has no transactions")
 	}
 	c := newCluster(t, older, "--kafka-config", "message.max.bytes=1000",

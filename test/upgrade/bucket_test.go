@@ -1,0 +1,75 @@
+package upgrade
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/chronik-go/chronik/test/harness"
+)
+
+const (
+	tieredTopic = "tiered"         // a numbered topic whose nodes keep nothing that is uploaded
+	firstBackup = "before-upgrade" // the previous release has made it after the first step
+)
+
+func (c *cluster) createTiered() {
+	c.t.Helper()
+	c.create(tieredTopic, numberedPartitions, "remote.storage.enable=true", "local.retention.bytes=0")
+}
+
+// checkTiered waits until the records up to a step have left the leaders' disks, and reads them
+// from the bucket.
+func (c *cluster) checkTiered(step int) {
+	c.t.Helper()
+	c.eventually(fmt.Sprintf("%s: the records of step %d are in the bucket only", c.versions(), step), func(ctx context.Context) error {
+		local, err := c.admin.ListLocalLogStartOffsets(ctx, tieredTopic)
+		if err != nil {
+			return err
+		}
+		for part := range int32(numberedPartitions) {
+			if o, _ := local.Lookup(tieredTopic, part); o.Err != nil || o.Offset != numberedEnd(step) {
+				return fmt.Errorf("the local records of partition %d start at %d, want %d (%v)", part, o.Offset, numberedEnd(step), o.Err)
+			}
+		}
+		return nil
+	})
+	c.checkNumbered(tieredTopic, step)
+}
+
+// checkBackups makes a backup. It then restores a tiered topic and another one from it, and from
+// the first backup.
+func (f *features) checkBackups() {
+	c := f.c
+	c.t.Helper()
+	latest := fmt.Sprint("step-", f.Steps)
+	c.chronik("", "backup", "create", latest, "--wait")
+	var restored []string
+	for backup, step := range map[string]int{firstBackup: 1, latest: f.Steps} {
+		for _, topic := range []string{tieredTopic, mirrorTopic} {
+			name := fmt.Sprintf("%s-of-%s-in-step-%d", topic, backup, f.Steps)
+			c.chronik("", "topic", "restore", topic, "--from", backup, "--as", name, "--wait")
+			c.checkNumbered(name, step)
+			restored = append(restored, name)
+		}
+	}
+	c.chronik("", append([]string{"topic", "delete", "--execute"}, restored...)...)
+	c.chronik("", "backup", "verify", firstBackup, "--remote-url", f.bucketURL())
+}
+
+// restoreCluster starts a node of this build with a copy of the first backup, and checks that it
+// has what the first step has left.
+func (f *features) restoreCluster() *cluster {
+	t := f.c.t
+	t.Helper()
+	c := newClusterOf(t, f.c.runs[f.c.Nodes[0].ID], t.TempDir(), 1)
+	c.addRegistry()
+	places := []string{"--remote-url", "file://" + t.TempDir(), "--restore=" + firstBackup, "--restore-from", f.bucketURL()}
+	c.own = func(n *harness.Node) []string { return slices.Concat(featureConfigs, registryFlags(n), places) }
+	c.serveHere(f.c.clock)
+	c.checkNumbered(tieredTopic, 1)
+	c.checkNumbered(mirrorTopic, 1)
+	c.checkQueues(1)
+	c.checkSchemas(f.Schemas[:len(schemaKinds)])
+	return c
+}
