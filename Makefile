@@ -51,7 +51,7 @@ answers: ## of the long tests, those of what clients see: Kafka's recorded answe
 	  -run '^(TestAnswersAreKafkas|TestEveryClientGetsWhatKafkaPromises|TestPrograms|TestTutorial|TestQueues)$$'
 
 docs: ## write the pages of docs/ that are made from code
-	CHRONIK_WRITE_DOCS=1 $(GO) test ./internal/config ./internal/node ./internal/broker ./internal/cli -run TestDocs -count=1
+	CHRONIK_WRITE_DOCS=1 $(GO) test ./internal/config ./internal/node ./internal/kafka/broker ./internal/ui/cli -run TestDocs -count=1
 
 vet: ## go vet
 	$(GO) vet ./...
@@ -64,7 +64,7 @@ staticcheck: ## staticcheck, installed by its module name
 fmt-check: ## fails if gofmt would change a file
 	@out=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$out" || { echo "gofmt would change:"; echo "$$out"; exit 1; }
 
-SERVER_CORE = $(addprefix ./internal/,broker coord multiraft node partition segment/files transport wal)
+SERVER_CORE = $(addprefix ./internal/,kafka/broker coord raft/multiraft node partition storage/segment/files raft/transport storage/wal)
 race: ## the race detector on the packages with goroutines; BRIEF=1 on the server's core alone
 	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 20m $(if $(BRIEF),$(SERVER_CORE),$$($(GO) list ./internal/... | grep -vE '/internal(/sim)?$$') ./chroniktest .)
 
@@ -89,7 +89,7 @@ everycut: ## the power fails before every operation of the file system, SEEDS ti
 
 everyfault: ## all cases of damage and power cuts in tiny logs, on one replica and on three; go test runs a sample
 	CHRONIK_EVERY_FAULT=1 $(GO) test ./internal/partition -run TestEveryFault -count=1 -v -timeout 0
-	CHRONIK_EVERY_FAULT=1 $(GO) test ./internal/segment -count=1 -timeout 0
+	CHRONIK_EVERY_FAULT=1 $(GO) test ./internal/storage/segment -count=1 -timeout 0
 
 powercuts: ## the power of whole clusters fails CUTS times, from seed FROM on: nothing acknowledged may be lost
 	$(GO) run ./cmd/chronik sim --power --cuts $(CUTS) --from $(FROM)
@@ -123,7 +123,7 @@ monitoring: ## alert rules and dashboard with a real Prometheus: each alert must
 	GO="$(GO)" sh test/monitoring/run.sh
 
 .PHONY: tiered emulators
-BUCKET_TESTS = $(GO) test -vet=off ./internal/bucket ./test/operator -run 'Store|Bucket' -count=1
+BUCKET_TESTS = $(GO) test -vet=off ./internal/storage/objstore ./test/operator -run 'Store|Bucket' -count=1
 VERSITYGW_VERSION = v1.8.0
 tiered: ## tiered storage and backups with a real S3 server
 	GOBIN="$$($(GO) env GOPATH)/bin" $(GO) install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW_VERSION)
@@ -145,7 +145,7 @@ links: ## move from each of the Apache KAFKAS by a link, with TLS, logins, kills
 
 proto: ## regenerate protobuf code (needs protoc)
 	$(GO) install google.golang.org/protobuf/cmd/protoc-gen-go@$(PROTOC_GEN_GO_VERSION)
-	PATH="$$($(GO) env GOPATH)/bin:$$PATH" $(GO) generate ./internal/transport/... ./internal/controller/...
+	PATH="$$($(GO) env GOPATH)/bin:$$PATH" $(GO) generate ./internal/raft/transport/... ./internal/cluster/controller/...
 
 console: ## a real browser uses the console (needs Chromium)
 	CHRONIK_CONSOLE=1 sh test/console/run.sh $(GO) test ./test/console -count=1 -v

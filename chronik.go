@@ -15,8 +15,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/node"
-	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // Config is the configuration of a broker. Its zero value is a single broker on a free port of

@@ -18,8 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik"
-	"github.com/chronik-go/chronik/internal/freeport"
-	"github.com/chronik-go/chronik/internal/leaktest"
+	"github.com/chronik-go/chronik/internal/testutil/freeport"
+	"github.com/chronik-go/chronik/internal/testutil/leaktest"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/internal/metadata"
-	"github.com/chronik-go/chronik/internal/ops"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/test/harness"
 )
 
@@ -26,7 +26,7 @@ type linked struct {
 	*bench
 	source *bench
 	dir    string
-	admin  *ops.Cluster
+	admin  *client.Cluster
 }
 
 // steadyWrites has the source write its records to the disk in small pieces. Otherwise Linux writes
@@ -59,7 +59,7 @@ func onLink(run func(*linked, context.Context) error) func(*bench, context.Conte
 			return err
 		}
 		defer cl.Close()
-		l.source.replication, l.admin = 1, &ops.Cluster{Client: cl, Admin: kadm.NewClient(cl)}
+		l.source.replication, l.admin = 1, &client.Cluster{Client: cl, Admin: kadm.NewClient(cl)}
 		if err := run(l, ctx); err != nil {
 			return err
 		}

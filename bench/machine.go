@@ -14,7 +14,7 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/chronik-go/chronik/internal/vfs"
+	"github.com/chronik-go/chronik/internal/base/vfs"
 )
 
 // diskSpeed writes to a file in dir past the page cache for a few seconds. It returns the bytes a

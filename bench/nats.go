@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/freeport"
+	"github.com/chronik-go/chronik/internal/testutil/freeport"
 	"github.com/chronik-go/chronik/test/harness"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/internal/vfs"
+	"github.com/chronik-go/chronik/internal/base/vfs"
 )
 
 // fillRun is the number of records that fill gives to a partition before it goes on to the next, so

@@ -13,8 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/chronik-go/chronik/internal/ops"
-	"github.com/chronik-go/chronik/internal/remote"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // tiers runs a workload on servers with a bucket.
@@ -22,7 +22,7 @@ type tiers struct {
 	*bench
 	url   string
 	admin *kadm.Client
-	about *ops.Cluster
+	about *client.Cluster
 }
 
 // onBucket returns a workload that first replaces the cluster by an empty one with a store. Unless
@@ -44,7 +44,7 @@ func onBucket(reads bool, run func(*tiers, context.Context) error) func(*bench, 
 			return err
 		}
 		defer cl.Close()
-		t := &tiers{bench: b, url: "s3://bench?endpoint=" + server.URL + "&credentials=" + url.QueryEscape(keys), admin: kadm.NewClient(cl), about: &ops.Cluster{Client: cl}}
+		t := &tiers{bench: b, url: "s3://bench?endpoint=" + server.URL + "&credentials=" + url.QueryEscape(keys), admin: kadm.NewClient(cl), about: &client.Cluster{Client: cl}}
 		if _, err := t.startEmpty(ctx); err != nil {
 			return err
 		}
@@ -81,7 +81,7 @@ func until(ctx context.Context, what string, done func() (bool, error)) error {
 	return ctx.Err()
 }
 
-func (t *tiers) awaitBucket(ctx context.Context, what string, done func(*ops.Bucket) bool) error {
+func (t *tiers) awaitBucket(ctx context.Context, what string, done func(*client.Bucket) bool) error {
 	return until(ctx, what, func() (bool, error) {
 		st, err := t.about.DescribeBucket(ctx)
 		return err == nil && done(st), err
@@ -172,17 +172,17 @@ func (t *tiers) restore(ctx context.Context) error {
 	}
 	began := time.Now()
 	if err == nil {
-		err = t.about.Execute(ctx, remote.Command{Create: "bench"})
+		err = t.about.Execute(ctx, objformat.Command{Create: "bench"})
 	}
 	if err == nil {
-		err = t.awaitBucket(ctx, "the backup", func(st *ops.Bucket) bool { return len(st.Backups) > 0 && st.Backups[0].State == remote.Done })
+		err = t.awaitBucket(ctx, "the backup", func(st *client.Bucket) bool { return len(st.Backups) > 0 && st.Backups[0].State == objformat.Done })
 	}
 	if err := t.took(began, err, fmt.Sprintf("backup of %d partitions: done", t.partitions)); err != nil {
 		return err
 	}
 	t.created = nil // The cluster ends with the workload.
 	if began, err = t.startEmpty(ctx, "--restore=bench", "--take-over"); err == nil {
-		err = t.awaitBucket(ctx, "the restore", func(st *ops.Bucket) bool { return st.Restoring == 0 && st.InBucket >= int64(t.partitions*t.size) })
+		err = t.awaitBucket(ctx, "the restore", func(st *client.Bucket) bool { return st.Restoring == 0 && st.InBucket >= int64(t.partitions*t.size) })
 	}
 	return t.took(began, err, fmt.Sprintf("restore of %d partitions, RF %d: all serve", t.partitions, t.replication))
 }

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/freeport"
 	"github.com/chronik-go/chronik/internal/node"
-	"github.com/chronik-go/chronik/internal/vfs"
+	"github.com/chronik-go/chronik/internal/testutil/freeport"
 )
 
 // patience bounds every wait. It is only used up if something is wrong.

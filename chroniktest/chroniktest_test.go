@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/chroniktest"
-	"github.com/chronik-go/chronik/internal/leaktest"
+	"github.com/chronik-go/chronik/internal/testutil/leaktest"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }

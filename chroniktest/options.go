@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/controller"
 )
 
 // Option changes the brokers that Start starts.

@@ -17,94 +17,155 @@ import (
 	"testing"
 )
 
-// rules is the architecture as a test can check it (docs/internals/architecture.md, "Packages").
-type rules struct {
-	// level of each package of internal/; a package below it (internal/transport/transportpb)
-	// belongs to it. Imports go to lower levels only.
-	level map[string]int
-	// sideways lists the imports allowed within a level.
-	sideways map[string][]string
-	// inside orders the packages below one of internal/: each may import those named before it, and
-	// none the package that they are parts of, which may import them all.
-	inside map[string][]string
-	// public is what the packages may import that other programs import: "." is the module's root.
-	public map[string][]string
-	// testOnly are helper packages that test files of any level may import, and nothing else may.
-	testOnly []string
-	// free are the folders outside of internal/ that may import anything.
-	free []string
+// A folder is one row of the architecture (docs/internals/architecture.md, "Packages").
+type folder struct {
+	name string
+	// packages has each package of the folder, and the others of the same folder that it may import. Names are
+	// relative to the folder, and "." is the folder's own package.
+	packages map[string][]string
 }
 
-var layers = rules{
-	level: map[string]int{
-		"node": 5, "cli": 5, "ctl": 5, "admin": 5, "console": 5, "sim": 5,
-		"server": 4, "broker": 4, "reconcile": 4, "recovery": 4, "balancer": 4, "ops": 4, "link": 4,
-		"coord": 3, "group": 3, "txn": 3, "registry": 3, "controller": 3, "scrub": 3, "cleaner": 3, "diskspace": 3,
-		"partition": 2, "cluster": 2, // cluster: the observed side of the cluster, over metadata, multiraft and transport
-		"multiraft": 1, "metadata": 1, "auth": 1, "balance": 1,
-		"wal": 0, "transport": 0, "segment": 0, "record": 0, "config": 0, "vfs": 0, "clock": 0, "netlimit": 0, "throttle": 0, "quota": 0,
-		"backup": 4, "tier": 3, "remote": 1, "bucket": 0, // tiered storage and backups
-		"probe":    0, // names rare situations for the simulator
-		"extent":   0, // files that the log and the segments share
-		"version":  0,
-		"defaults": 0,
-		"crc":      0, // joins CRCs
-		"cow":      0, // a map with many versions
-		"payload":  0, // what broker hands to server
-		"loglines": 0, // what many partitions log at once
-		"batchgen": 0, // for tests, and for the simulator
-		"search":   0, // finds records by text and fields
-		"history":  0, // the last hour, for graphs
-		"profile":  1, // named clusters of the command line
-		"intake":   4, // reads records from people's files
-		"numbered": 0, // rules for what readers get
-		"schema":   0, // Avro, JSON Schema and Protobuf
-	},
-	sideways: map[string][]string{
-		"extent":    {"vfs", "clock", "probe"},
-		"wal":       {"vfs", "clock", "extent", "probe", "defaults"},
-		"segment":   {"vfs", "clock", "record", "extent", "probe", "defaults"},
-		"record":    {"crc"},
-		"bucket":    {"clock", "throttle"},
-		"quota":     {"cow"},
-		"intake":    {"ops"},
-		"payload":   {"vfs"},
-		"transport": {"clock", "netlimit", "crc", "defaults"},
-		"metadata":  {"auth"}, // the image has the users and ACLs
-		// coord runs the state machines that group, txn and registry are. It knows none.
-		"group":    {"coord"},
-		"txn":      {"coord"},
-		"registry": {"coord"},
-		// node opens and closes what admin serves, and cli starts a node for its server command.
-		// Neither knows the other, and node does not know cli. sim runs nodes' parts on simulated
-		// machines, and cmd/chronik runs sim.
-		"node": {"admin"},
-		"sim":  {"node"},
-		// console makes the pages that admin serves. It sees its node through an interface, so that
-		// programs with a node of their own need not have it.
-		"console": {"admin"},
-		"cli":     {"node", "ctl", "console"},
-	},
-	inside: map[string][]string{
-		"partition": {"producers", "share", "store", "catchup", "integrity"},
-		"multiraft": {"leadership"},
-		"segment":   {"compact", "files", "seal", "manifest", "upgrade", "salvage"},
-		"broker":    {"wire", "capacity", "proxy"},
-		"sim":       {"engine", "checks", "clients", "faults", "source"},
-	},
-	public: map[string][]string{
-		".":           {"node", "config", "vfs"},
-		"chroniktest": {"node", "config", "controller", "vfs", "freeport"}, // it is for tests, but those of other programs
-	},
-	testOnly: []string{"docpage", "freeport", "leaktest", "long"},
-	free:     []string{"cmd", "test", "bench"},
+// folders are the folders of internal/, in the order of their imports: a package may import all earlier folders.
+var folders = []folder{
+	{"testutil", map[string][]string{"docpage": nil, "freeport": nil, "leaktest": nil, "long": nil, "numbered": nil}},
+	{"base", map[string][]string{
+		"clock": nil, "cow": nil, "crc": nil, "defaults": nil, "loglines": nil,
+		"netlimit": nil, "probe": nil, "throttle": nil, "version": nil, "vfs": nil,
+	}},
+	{"config", map[string][]string{".": nil}},
+	{"storage", map[string][]string{
+		"record":              nil,
+		"batchgen":            nil,
+		"diskspace":           nil,
+		"extent":              nil,
+		"wal":                 {"extent"},
+		"segment/compact":     {"record"},
+		"segment/files":       nil,
+		"segment/seal":        {"record"},
+		"segment/manifest":    {"segment/seal"},
+		"segment/upgrade":     {"record", "segment/files", "segment/manifest", "segment/seal"},
+		"segment/salvage":     {"record", "segment/files", "segment/manifest", "segment/upgrade"},
+		"segment":             {"extent", "record", "segment/compact", "segment/files", "segment/manifest", "segment/seal", "segment/upgrade"},
+		"objstore":            nil,
+		"objstore/buckettest": nil,
+		"objformat":           {"objstore", "record", "segment/manifest", "segment/seal"},
+	}},
+	{"raft", map[string][]string{
+		"transport/peerpb":     nil,
+		"transport":            {"transport/peerpb"},
+		"multiraft/leadership": nil,
+		"multiraft":            {"multiraft/leadership", "transport"},
+	}},
+	{"auth", map[string][]string{
+		".":                 nil,
+		"certs":             nil,
+		"certs/certstest":   {"certs"},
+		"tokens":            {"."},
+		"tokens/tokenstest": {"tokens"},
+		"quota":             nil,
+	}},
+	{"cluster", map[string][]string{
+		"metadata":                nil,
+		"metadata/metadatatest":   {"metadata"},
+		"gossip":                  {"metadata"},
+		"placement":               nil,
+		"controller/controllerpb": nil,
+		"controller":              {"controller/controllerpb", "gossip", "metadata", "placement"},
+		"controller/bootstrap":    {"controller", "metadata"},
+		"balancer":                {"controller", "gossip", "metadata"},
+	}},
+	{"partition", map[string][]string{
+		"share":     nil,
+		"store":     nil,
+		"producers": nil,
+		"catchup":   {"store"},
+		"integrity": {"catchup", "store"},
+		".":         {"catchup", "integrity", "producers", "share", "store"},
+		"cleaner":   {"."},
+		"scrub":     {".", "integrity"},
+	}},
+	// Package coord runs the state machines that group and txn are. It knows neither.
+	{"coord", map[string][]string{
+		".":              nil,
+		"group/consumer": nil,
+		"group/share":    {"group/consumer"},
+		"group/streams":  {"group/consumer"},
+		"group":          {".", "group/consumer", "group/share", "group/streams"},
+		"txn":            {"."},
+	}},
+	{"schema", map[string][]string{
+		".":        nil,
+		"catalog":  {"."},
+		"registry": {".", "catalog"},
+	}},
+	{"service", map[string][]string{
+		"reconcile": nil,
+		"recovery":  nil,
+		"tier":      nil,
+		"backup":    {"tier"},
+		"link":      nil,
+		"link/dial": nil,
+	}},
+	// The server and the broker do not know each other. The node connects them.
+	{"kafka", map[string][]string{
+		"payload":  nil,
+		"server":   {"payload"},
+		"wire":     nil,
+		"capacity": nil,
+		"proxy":    {"wire"},
+		"broker":   {"capacity", "payload", "proxy", "wire"},
+	}},
+	{"node", map[string][]string{
+		"history":    nil,
+		"httpserver": nil,
+		".":          {"history", "httpserver"},
+		"nodetest":   {"."},
+	}},
+	{"sim", map[string][]string{
+		"engine":  nil,
+		"checks":  {"engine"},
+		"clients": {"checks", "engine"},
+		"faults":  {"checks", "clients", "engine"},
+		"source":  {"engine"},
+		".":       {"checks", "clients", "engine", "faults", "source"},
+	}},
+	{"ui", map[string][]string{
+		"search":   nil,
+		"profile":  nil,
+		"client":   nil,
+		"importer": {"client"},
+		"console":  {"client", "search"},
+		"ctl":      {"client", "importer", "profile", "search"},
+		"cli":      {"client", "console", "ctl"},
+	}},
 }
 
-const listThem = "list it in layers, internal/layers_test.go, at its level in the architecture"
+// public has the packages that other programs import, and what they may import. "." is the module's root.
+var public = map[string][]string{
+	".":           {"node", "config", "base/vfs"},
+	"chroniktest": {"node", "config", "cluster/controller", "base/vfs", "testutil/freeport"},
+}
 
-// check returns, sorted, one line for every import in the module at root that the rules forbid, and
+// testOnly are the packages that only tests may import.
+var testOnly = []string{"testutil/docpage", "testutil/freeport", "testutil/leaktest", "testutil/long"}
+
+// upwardTests are the test files that may import one package of a later folder. They check the advice that the
+// command line gives for the state of real nodes.
+var upwardTests = map[string]string{
+	"internal/node/advice_test.go":          "ui/client",
+	"internal/node/damagestatus_test.go":    "ui/client",
+	"internal/node/settings_test.go":        "ui/client",
+	"internal/node/share_directors_test.go": "ui/client",
+}
+
+// free are the folders outside of internal/ that may import anything.
+var free = []string{"cmd", "test", "bench"}
+
+const listIt = "list it in folders, internal/layers_test.go"
+
+// checkImports returns, sorted, one line for every import in the module at root that the rules forbid, and
 // the packages it read.
-func (r rules) check(root, module string) (bad []string, seen map[string]bool, err error) {
+func checkImports(root, module string) (bad []string, seen map[string]bool, err error) {
 	seen = make(map[string]bool)
 	fset := token.NewFileSet()
 	err = filepath.WalkDir(root, func(p string, e fs.DirEntry, err error) error {
@@ -141,17 +202,16 @@ func (r rules) check(root, module string) (bad []string, seen map[string]bool, e
 			if !ours {
 				continue
 			}
-			// Packages such as node/nodetest are for tests only.
-			test := strings.HasSuffix(name, "_test.go") || strings.HasPrefix(rel, "internal/") && strings.HasSuffix(path.Dir(rel), "test")
-			if why := r.forbids(path.Dir(rel), to, test); why != "" {
+			if why := forbids(rel, to); why != "" {
 				bad = append(bad, fmt.Sprintf("%s:%d imports %s: %s", rel, fset.Position(spec.Pos()).Line, imp, why))
 			}
 		}
 		return nil
 	})
 	for dir := range seen {
-		if pkg := internalPackage(dir); pkg != "" && !r.knows(pkg) {
-			bad = append(bad, fmt.Sprintf("%s: internal/%s is an unknown package: %s", dir, pkg, listThem))
+		pkg, internal := strings.CutPrefix(dir, "internal/")
+		if _, _, known := locate(pkg); internal && !known {
+			bad = append(bad, fmt.Sprintf("%s: unknown package: %s", dir, listIt))
 		}
 	}
 	slices.Sort(bad)
@@ -166,85 +226,70 @@ func inModule(imp, module string) (string, bool) {
 	return strings.CutPrefix(imp, module+"/")
 }
 
-// internalPackage returns the name below internal/ that a folder belongs to, or "".
-func internalPackage(dir string) string {
-	rest, ok := strings.CutPrefix(dir, "internal/")
-	if !ok {
-		return ""
+// locate returns the index in folders of a package of internal/, and the package's name within that folder.
+func locate(pkg string) (row int, name string, known bool) {
+	top, name, below := strings.Cut(pkg, "/")
+	if !below {
+		name = "."
 	}
-	name, _, _ := strings.Cut(rest, "/")
-	return name
+	row = slices.IndexFunc(folders, func(f folder) bool { return f.name == top })
+	if row < 0 {
+		return 0, "", false
+	}
+	_, known = folders[row].packages[name]
+	return row, name, known
 }
 
-func (r rules) knows(pkg string) bool {
-	_, ok := r.level[pkg]
-	return ok || slices.Contains(r.testOnly, pkg)
-}
-
-// forbids says why a file in folder from may not import folder to, or "".
-func (r rules) forbids(from, to string, test bool) string {
-	top, _, _ := strings.Cut(from, "/")
-	if slices.Contains(r.free, top) {
+// forbids says why a file may not import the package in the directory to, or returns "". Both paths are relative to
+// the module's root.
+func forbids(file, to string) string {
+	from := path.Dir(file)
+	if top, _, _ := strings.Cut(from, "/"); slices.Contains(free, top) {
 		return ""
 	}
-	target := internalPackage(to)
-	if mayImport, ok := r.public[from]; ok {
-		if slices.Contains(mayImport, target) || test && (to == from || slices.Contains(r.testOnly, target)) {
+	self, fromInternal := strings.CutPrefix(from, "internal/")
+	target, toInternal := strings.CutPrefix(to, "internal/")
+	// Packages such as node/nodetest count as tests.
+	test := strings.HasSuffix(file, "_test.go") || fromInternal && strings.HasSuffix(from, "test")
+	if mayImport, ok := public[from]; ok {
+		if slices.Contains(mayImport, target) || test && (to == from || slices.Contains(testOnly, target)) {
 			return ""
 		}
-		return "a public package imports only what public lists, here internal/" + strings.Join(mayImport, " and internal/")
+		return "a public package imports only what public lists, here " + strings.Join(mayImport, ", ")
 	}
-	self := internalPackage(from)
 	switch {
 	case from == "internal":
 		return "internal itself holds no code that imports any"
-	case self == "" && r.public[to] != nil:
-		return "" // a program of a reader, such as README's
-	case self == "":
-		return "a folder the architecture does not name: list it in layers, internal/layers_test.go, if it may import anything"
-	case target == "":
+	case !fromInternal && public[to] != nil:
+		return "" // This is a program of a reader, such as README's.
+	case !fromInternal:
+		return "a folder the architecture does not name: list it in free, internal/layers_test.go, if it may import anything"
+	case !toInternal:
 		return "internal packages import internal packages only: not the root package, not cmd, test or bench"
-	case self == target:
-		return r.forbidsInside(self, from, to)
-	case slices.Contains(r.testOnly, target):
-		if test || slices.Contains(r.testOnly, self) {
-			return ""
-		}
+	case slices.Contains(testOnly, target) && !test:
 		return "only tests may import it"
-	case slices.Contains(r.testOnly, self):
-		return "a test helper that every level may use imports no level"
-	case !r.knows(self) || !r.knows(target):
-		return "unknown package: " + listThem
-	}
-	mine, theirs := r.level[self], r.level[target]
-	switch {
-	case mine > theirs:
+	case upwardTests[file] == target:
 		return ""
-	case mine < theirs:
-		return fmt.Sprintf("upward, from level %d to level %d: declare an interface in %s and let node plug it in", mine, theirs, self)
-	case test || slices.Contains(r.sideways[self], target):
-		return "" // a test may use a neighbour, but not what is built on the package
 	}
-	return fmt.Sprintf("sideways within level %d, which the architecture does not list for %s", mine, self)
+	return forbidsInternal(self, target, test)
 }
 
-// forbidsInside says why one of the packages at and below internal/pkg may not import another, or
-// "".
-func (r rules) forbidsInside(pkg, from, to string) string {
-	order, whole := r.inside[pkg], "internal/"+pkg
-	if order == nil || from == whole || from == to {
-		return ""
-	}
-	mine, theirs := slices.Index(order, strings.TrimPrefix(from, whole+"/")), slices.Index(order, strings.TrimPrefix(to, whole+"/"))
+// forbidsInternal says why one package of internal/ may not import another, or returns "".
+func forbidsInternal(self, target string, test bool) string {
+	myRow, myName, selfKnown := locate(self)
+	theirRow, theirName, targetKnown := locate(target)
 	switch {
-	case to == whole:
-		return "a part does not import what it is a part of: declare an interface in " + from
-	case mine < 0 || theirs < 0:
-		return "unknown part of " + whole + ": list it in inside, internal/layers_test.go"
-	case mine < theirs:
-		return "upward within " + whole
+	case !selfKnown || !targetKnown:
+		return "unknown package: " + listIt
+	case theirRow < myRow:
+		return ""
+	case theirRow > myRow:
+		return fmt.Sprintf("upward, from %s to %s: declare an interface in %s and let node plug it in",
+			folders[myRow].name, folders[theirRow].name, self)
+	case test || slices.Contains(folders[myRow].packages[myName], theirName):
+		return "" // A test may use every neighbour.
 	}
-	return ""
+	return fmt.Sprintf("within %s, the architecture does not list this import for %s", folders[myRow].name, self)
 }
 
 // moduleRoot finds the folder of go.mod and the module's name.
@@ -273,7 +318,7 @@ func moduleRoot(t *testing.T) (root, module string) {
 
 func TestImportsPointDownward(t *testing.T) {
 	root, module := moduleRoot(t)
-	bad, seen, err := layers.check(root, module)
+	bad, seen, err := checkImports(root, module)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -281,32 +326,23 @@ func TestImportsPointDownward(t *testing.T) {
 		t.Error(b)
 	}
 	// A walk that misses the packages would find nothing wrong with them.
-	entries, err := os.ReadDir(filepath.Join(root, "internal"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, e := range entries {
-		files, err := filepath.Glob(filepath.Join(root, "internal", e.Name(), "*.go"))
-		if err != nil {
-			t.Fatal(err)
+	for _, f := range folders {
+		for name := range f.packages {
+			if dir := path.Join("internal", f.name, name); !seen[dir] {
+				t.Errorf("%s is listed in folders, but was not found", dir)
+			}
 		}
-		if e.IsDir() && len(files) > 0 && !seen["internal/"+e.Name()] {
-			t.Errorf("internal/%s was not checked", e.Name())
-		}
-	}
-	if !seen["internal/vfs"] || !seen["internal"] {
-		t.Errorf("only %d folders were checked", len(seen))
 	}
 }
 
 // The chronik command is compiled for Windows too, without what a node needs of POSIX. The server
 // is compiled without the simulator.
 func TestProgramsAreCompiledWithoutWhatTheyDoNotNeed(t *testing.T) {
-	for _, c := range []struct{ system, program, without string }{{"windows", "chronik", "vfs"}, {"linux", "chronik-server", "sim"}} {
+	for _, c := range []struct{ system, program, without string }{{"windows", "chronik", "base/vfs"}, {"linux", "chronik-server", "sim"}} {
 		cmd := exec.Command("go", "list", "-deps", "../cmd/"+c.program)
 		cmd.Env = append(os.Environ(), "GOOS="+c.system)
 		out, err := cmd.Output()
-		if err != nil || !strings.Contains(string(out), "/internal/cli\n") || strings.Contains(string(out), "/internal/"+c.without+"\n") {
+		if err != nil || !strings.Contains(string(out), "/internal/ui/cli\n") || strings.Contains(string(out), "/internal/"+c.without+"\n") {
 			t.Errorf("%s for %s must not import internal/%s: %v", c.program, c.system, c.without, err)
 		}
 	}
@@ -316,65 +352,62 @@ func TestProgramsAreCompiledWithoutWhatTheyDoNotNeed(t *testing.T) {
 // each allowed kind is not.
 func TestPlantedImportsAreFound(t *testing.T) {
 	const module = "example.com/m"
-	planted := rules{
-		level: layers.level, sideways: layers.sideways, inside: map[string][]string{"partition": {"low", "high"}}, public: layers.public, free: layers.free, testOnly: []string{"testkit"},
-	}
 	for _, c := range []struct {
 		file, imports, want string // want: part of the line reported, "" where the import is allowed
 	}{
-		{"internal/wal/log.go", "internal/multiraft", "upward, from level 0 to level 1"},
-		{"internal/partition/p.go", "internal/broker", "upward, from level 2 to level 4"},
-		{"internal/wal/log_windows.go", "internal/node", "upward"},
-		{"internal/transport/transportpb/pb.go", "internal/multiraft", "upward, from level 0 to level 1"},
-		{"internal/wal/log_test.go", "internal/multiraft", "upward"},
-		{"internal/group/g.go", "internal/controller", "sideways within level 3"},
-		{"internal/group/g.go", "internal/controller/bootstrap", "sideways within level 3"},
-		{"internal/vfs/v.go", "internal/clock", "sideways within level 0"},
-		{"internal/admin/a.go", "internal/node", "sideways within level 5"},
-		{"internal/admin/a.go", "internal/cli", "sideways within level 5"},
-		{"internal/node/n.go", "internal/cli", "sideways within level 5"},
-		{"internal/partition/low/l.go", "internal/partition", "a part does not import what it is a part of"},
-		{"internal/partition/low/l.go", "internal/partition/high", "upward within internal/partition"},
-		{"internal/partition/novel/n.go", "internal/partition/low", "unknown part of internal/partition"},
-		{"internal/novel/n.go", "internal/vfs", "list it in layers"},
-		{"internal/wal/log.go", "internal/novel", "list it in layers"},
-		{"internal/novel/n.go", "", "internal/novel is an unknown package"},
-		{"internal/wal/log.go", "cmd/chronik", "internal packages import internal packages only"},
-		{"internal/wal/log.go", ".", "internal packages import internal packages only"},
-		{"internal/wal/log.go", "internal/testkit", "only tests may import it"},
-		{"internal/testkit/k.go", "internal/wal", "a test helper"},
-		{"internal/x.go", "internal/wal", "internal itself"},
-		{"chronik.go", "internal/broker", "a public package imports only what public lists, here internal/node and internal/config and internal/vfs"},
-		{"chroniktest/c.go", "internal/broker", "a public package imports only"},
-		{"chroniktest/c.go", "internal/testkit", "a public package imports only"},
-		{"tools/gen.go", "internal/wal", "a folder the architecture does not name"},
+		{"internal/storage/wal/log.go", "internal/raft/multiraft", "upward, from storage to raft"},
+		{"internal/partition/p.go", "internal/kafka/broker", "upward, from partition to kafka"},
+		{"internal/storage/wal/log_windows.go", "internal/node", "upward"},
+		{"internal/storage/wal/log_test.go", "internal/raft/multiraft", "upward"},
+		{"internal/node/n.go", "internal/ui/cli", "upward, from node to ui"},
+		{"internal/node/n_test.go", "internal/ui/client", "upward, from node to ui"},
+		{"internal/node/advice_test.go", "internal/ui/cli", "upward, from node to ui"},
+		{"internal/raft/transport/peerpb/pb.go", "internal/raft/multiraft", "within raft"},
+		{"internal/coord/c.go", "internal/coord/group", "within coord"},
+		{"internal/coord/group/g.go", "internal/coord/txn", "within coord"},
+		{"internal/base/vfs/v.go", "internal/base/clock", "within base"},
+		{"internal/node/httpserver/a.go", "internal/node", "within node"},
+		{"internal/kafka/server/s.go", "internal/kafka/broker", "within kafka"},
+		{"internal/partition/store/s.go", "internal/partition", "within partition"},
+		{"internal/partition/store/s.go", "internal/partition/catchup", "within partition"},
+		{"internal/partition/novel/n.go", "internal/partition/store", "list it in folders"},
+		{"internal/novel/n.go", "internal/base/vfs", "list it in folders"},
+		{"internal/storage/wal/log.go", "internal/novel", "list it in folders"},
+		{"internal/novel/n.go", "", "internal/novel: unknown package"},
+		{"internal/storage/wal/log.go", "cmd/chronik", "internal packages import internal packages only"},
+		{"internal/storage/wal/log.go", ".", "internal packages import internal packages only"},
+		{"internal/storage/wal/log.go", "internal/testutil/long", "only tests may import it"},
+		{"internal/testutil/long/k.go", "internal/storage/wal", "upward, from testutil to storage"},
+		{"internal/x.go", "internal/storage/wal", "internal itself"},
+		{"chronik.go", "internal/kafka/broker", "a public package imports only what public lists, here node, config, base/vfs"},
+		{"chroniktest/c.go", "internal/kafka/broker", "a public package imports only"},
+		{"chroniktest/c.go", "internal/testutil/long", "a public package imports only"},
+		{"tools/gen.go", "internal/storage/wal", "a folder the architecture does not name"},
 
-		{"internal/partition/p.go", "internal/partition/high", ""},
-		{"internal/partition/high/h.go", "internal/partition/low", ""},
-		{"internal/node/n.go", "internal/wal", ""},
-		{"internal/node/n.go", "internal/admin", ""},
-		{"internal/cli/server.go", "internal/node", ""},
-		{"internal/multiraft/m.go", "internal/wal", ""},
-		{"internal/segment/s.go", "internal/record", ""},
-		{"internal/segment/s.go", "internal/vfs", ""},
-		{"internal/transport/t.go", "internal/transport/transportpb", ""},
-		{"internal/controller/bootstrap/b.go", "internal/controller", ""},
-		{"internal/controller/c.go", "internal/controller/bootstrap", ""},
-		{"internal/wal/log_test.go", "internal/testkit", ""},
-		{"internal/record/r_test.go", "internal/segment", ""},
-		{"internal/wal/testdata/x.go", "internal/node", ""},
-		{"cmd/chronik/main.go", "internal/cli", ""},
-		{"test/cluster/c_test.go", "internal/wal", ""},
+		{"internal/partition/p.go", "internal/partition/catchup", ""},
+		{"internal/partition/catchup/c.go", "internal/partition/store", ""},
+		{"internal/node/n.go", "internal/storage/wal", ""},
+		{"internal/node/n.go", "internal/node/httpserver", ""},
+		{"internal/node/advice_test.go", "internal/ui/client", ""},
+		{"internal/ui/cli/server.go", "internal/node", ""},
+		{"internal/storage/segment/s.go", "internal/storage/record", ""},
+		{"internal/storage/segment/s.go", "internal/base/vfs", ""},
+		{"internal/cluster/controller/bootstrap/b.go", "internal/cluster/controller", ""},
+		{"internal/storage/wal/log_test.go", "internal/testutil/long", ""},
+		{"internal/storage/record/r_test.go", "internal/storage/segment", ""},
+		{"internal/storage/wal/testdata/x.go", "internal/node", ""},
+		{"cmd/chronik/main.go", "internal/ui/cli", ""},
+		{"test/cluster/c_test.go", "internal/storage/wal", ""},
 		{"chronik.go", "internal/node", ""},
 		{"hello/main.go", ".", ""},
 		{"hello/main_test.go", "chroniktest", ""},
 		{"chronik_test.go", ".", ""},
 		{"chroniktest/c_test.go", "chroniktest", ""},
-		{"chronik_test.go", "internal/testkit", ""},
+		{"chronik_test.go", "internal/testutil/long", ""},
 	} {
 		root := t.TempDir()
 		plant(t, root, c.file, path.Join(module, c.imports), c.imports != "")
-		bad, _, err := planted.check(root, module)
+		bad, _, err := checkImports(root, module)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -393,16 +426,16 @@ func TestPlantedImportsAreFound(t *testing.T) {
 func TestPlantedImportInTheRealTreeIsFound(t *testing.T) {
 	root, module := moduleRoot(t)
 	dir := t.TempDir()
-	if err := os.CopyFS(filepath.Join(dir, "internal", "vfs"), os.DirFS(filepath.Join(root, "internal", "vfs"))); err != nil {
+	if err := os.CopyFS(filepath.Join(dir, "internal", "base", "vfs"), os.DirFS(filepath.Join(root, "internal", "base", "vfs"))); err != nil {
 		t.Fatal(err)
 	}
-	before, _, err := layers.check(dir, module)
+	before, _, err := checkImports(dir, module)
 	if err != nil || len(before) > 0 {
 		t.Fatalf("before planting: %q, %v", before, err)
 	}
-	plant(t, dir, "internal/vfs/planted.go", module+"/internal/node", true)
-	after, _, err := layers.check(dir, module)
-	if err != nil || len(after) != 1 || !strings.HasPrefix(after[0], "internal/vfs/planted.go:6 ") {
+	plant(t, dir, "internal/base/vfs/planted.go", module+"/internal/node", true)
+	after, _, err := checkImports(dir, module)
+	if err != nil || len(after) != 1 || !strings.HasPrefix(after[0], "internal/base/vfs/planted.go:6 ") {
 		t.Fatalf("after planting: %q, %v", after, err)
 	}
 }

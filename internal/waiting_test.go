@@ -16,12 +16,12 @@ import (
 // through clock.Recv, Select, Sleep and Group, with contexts of clock.WithTimeout; goroutines are
 // started in functions called Start only, which it does not call. The packages below them count too.
 var stepped = []string{
-	"segment", "multiraft", "metadata", "partition", "cluster", "controller", "group", "txn", "registry", "broker",
-	"balancer", "recovery", "remote", "tier", "backup", "link",
+	"storage/segment", "storage/objformat", "raft/multiraft", "cluster", "partition", "coord/group", "coord/txn",
+	"schema/registry", "service", "kafka",
 }
 
 // notStepped are packages below those that use real sockets. The simulator replaces them.
-var notStepped = []string{"link/dial", "controller/bootstrap"}
+var notStepped = []string{"cluster/controller/bootstrap", "service/link/dial", "kafka/server"}
 
 var forbiddenCalls = map[string]string{
 	"context.WithTimeout": "clock.WithTimeout", "context.WithDeadline": "clock.WithTimeout", "time.Now": "the injected clock",

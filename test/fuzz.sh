@@ -1,6 +1,6 @@
 #!/bin/sh
 # Runs every fuzz target of the module for FUZZTIME (default 5s), JOBS (default 2) at a time, each with one worker; ONLY, a pattern,
-# takes those that match ("internal/wal FuzzBlock"). All are run even if one fails. What a failed target said comes in one piece,
+# takes those that match ("internal/storage/wal FuzzBlock"). All are run even if one fails. What a failed target said comes in one piece,
 # and the end lists the failures, each with the input that caused it, which is then below testdata/fuzz. The exit code is 1.
 set -u
 GO=${GO:-go}

@@ -5,7 +5,7 @@ package main
 import (
 	"os"
 
-	"github.com/chronik-go/chronik/internal/cli"
+	"github.com/chronik-go/chronik/internal/ui/cli"
 )
 
 func main() {

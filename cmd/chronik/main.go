@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/chronik-go/chronik/internal/cli"
+	"github.com/chronik-go/chronik/internal/ui/cli"
 )
 
 func main() {

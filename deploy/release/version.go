@@ -9,7 +9,7 @@ import (
 )
 
 // nextFile holds the number of the coming release.
-const nextFile = "internal/version/next.txt"
+const nextFile = "internal/base/version/next.txt"
 
 // releaseVersion returns the version of the packages, the image and the chart, given the version
 // that Go has built into the program and the number of the coming release.

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
 // Attempt is a client's login or request. The audit log has a field for each part, in every kind of

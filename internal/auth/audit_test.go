@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
 // audited returns an audit log that writes lines without times, and the clock that it goes by.

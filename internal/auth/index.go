@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/chronik-go/chronik/internal/cow"
+	"github.com/chronik-go/chronik/internal/base/cow"
 )
 
 // ACLs is a set of ACLs that never changes. It answers for one resource with a few lookups, however

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/chronik-go/chronik/internal/cow"
+	"github.com/chronik-go/chronik/internal/base/cow"
 )
 
 // Credential checks a user's password without holding it (RFC 5802). An attacker with a stolen

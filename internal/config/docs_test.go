@@ -9,7 +9,7 @@ import (
 	"testing"
 	"text/template"
 
-	"github.com/chronik-go/chronik/internal/docpage"
+	"github.com/chronik-go/chronik/internal/testutil/docpage"
 )
 
 // TestDocs fails when a page of the manual differs from the tables of this package. With

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
 func TestStateMovesWithTheLeadership(t *testing.T) {

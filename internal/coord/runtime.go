@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/clock"
-	"github.com/chronik-go/chronik/internal/defaults"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/defaults"
 )
 
 // State is a coordinator's state in memory for one partition. A State is created for each replay of

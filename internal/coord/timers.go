@@ -4,7 +4,7 @@ import (
 	"container/heap"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
 // Timer calls a function of a State when its deadline has come. A State sets it with

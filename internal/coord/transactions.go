@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/partition"
-	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // Transaction is the transaction of a producer to which records belong.

@@ -8,39 +8,39 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/admin"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/certs"
-	"github.com/chronik-go/chronik/internal/broker"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/broker"
+	"github.com/chronik-go/chronik/internal/node/httpserver"
 )
 
 func (n *Node) openAdmin() (err error) {
 	if n.cfg.AdminAddr == "" {
 		return nil
 	}
-	cfg := admin.Config{
+	cfg := httpserver.Config{
 		Addr: n.cfg.AdminAddr, Ready: n.readiness, Healthy: n.Err, Notes: n.notes, Gatherer: n.reg, Logger: n.log, MaxConnections: config.AdminConnections,
-		Metrics:  map[string]admin.Access{config.ForEveryone: admin.Everyone, config.ForUsers: admin.Users, config.ForAdmins: admin.Admins, config.ForLocal: admin.UsersOrLocal}[n.cfg.MetricsFor()],
-		Profiles: admin.Admins, Identities: identities{n}, Audit: n.audit, Hosts: n.ownNames(), MetricsTokenFile: n.cfg.MetricsTokenFile,
+		Metrics:  map[string]httpserver.Access{config.ForEveryone: httpserver.Everyone, config.ForUsers: httpserver.Users, config.ForAdmins: httpserver.Admins, config.ForLocal: httpserver.UsersOrLocal}[n.cfg.MetricsFor()],
+		Profiles: httpserver.Admins, Identities: identities{n}, Audit: n.audit, Hosts: n.ownNames(), MetricsTokenFile: n.cfg.MetricsTokenFile,
 	}
 	if n.console != nil {
 		cfg.Console = n.console
 		cfg.ConsoleRefuses = identities{n}.refusedBy(n.cfg)
 		switch {
 		case n.cfg.ConsoleFor() == config.ForUsers:
-			cfg.ConsoleAccess = admin.Users
+			cfg.ConsoleAccess = httpserver.Users
 		case n.cfg.ConsoleAccess == "":
-			cfg.ConsoleAccess = admin.AdminsOrLocal
+			cfg.ConsoleAccess = httpserver.AdminsOrLocal
 		}
 	}
 	if n.cfg.CertsDir != "" {
 		cfg.TLS = n.certs.stores[n.cfg.CertsDir].Server(certs.Requested)
 	}
 	if n.cfg.TrustLocal && (n.cfg.CertsDir == "" || n.cfg.AdminIsLocal()) {
-		cfg.Profiles = admin.AdminsOrLocal
+		cfg.Profiles = httpserver.AdminsOrLocal
 	}
-	if n.admin, err = admin.Start(cfg); err == nil {
+	if n.admin, err = httpserver.Start(cfg); err == nil {
 		registerListener(n.reg, "admin", "the admin address", n.admin)
 	}
 	return err
@@ -75,37 +75,37 @@ func (n *Node) AdminAddr() string {
 // identities identifies the clients of the admin address.
 type identities struct{ n *Node }
 
-// ByCertificate implements admin.Identities.
+// ByCertificate implements httpserver.Identities.
 func (i identities) ByCertificate(shown *x509.Certificate) (auth.Principal, error) {
 	name, err := i.n.certs.clientName(shown)
 	return auth.User(name), err
 }
 
-// ByPassword implements admin.Identities.
+// ByPassword implements httpserver.Identities.
 func (i identities) ByPassword(ctx context.Context, user, password string) error {
 	b := i.broker()
 	if b == nil {
-		return admin.ErrNotReady
+		return httpserver.ErrNotReady
 	}
 	return b.CheckPassword(ctx, user, password)
 }
 
-// ByToken implements admin.Identities.
+// ByToken implements httpserver.Identities.
 func (i identities) ByToken(ctx context.Context, token string) (auth.Principal, time.Time, error) {
 	b := i.broker()
 	if b == nil {
-		return "", time.Time{}, admin.ErrNotReady
+		return "", time.Time{}, httpserver.ErrNotReady
 	}
 	user, ends, err := b.CheckToken(ctx, token)
 	return auth.User(user), ends, err
 }
 
 // refusedBy returns the function that says which proofs do not open the console of cfg.
-func (i identities) refusedBy(cfg *config.Node) func() admin.Proofs {
-	return func() admin.Proofs {
+func (i identities) refusedBy(cfg *config.Node) func() httpserver.Proofs {
+	return func() httpserver.Proofs {
 		certificates, passwords := cfg.ConsoleTakes(!i.tokensOnly())
 		tokens := cfg.ConsoleTakesTokens(i.mechanismsSet())
-		return admin.Proofs{Certificates: !certificates, Passwords: !passwords, Tokens: !tokens}
+		return httpserver.Proofs{Certificates: !certificates, Passwords: !passwords, Tokens: !tokens}
 	}
 }
 
@@ -128,7 +128,7 @@ func (i identities) mechanismsSet() bool {
 		layers(n.cfg, n.cfg.Static(), n.core.Load().metadata.Image()).IsSet(config.SASLMechanisms)
 }
 
-// Super implements admin.Identities. Until the node is ready, only the super users of its own
+// Super implements httpserver.Identities. Until the node is ready, only the super users of its own
 // configuration count.
 func (i identities) Super(p auth.Principal) bool {
 	if b := i.broker(); b != nil {

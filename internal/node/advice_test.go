@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/ops"
 	"github.com/chronik-go/chronik/internal/partition/share"
+	"github.com/chronik-go/chronik/internal/testutil/long"
+	uiclient "github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // awaitFault waits until `cluster status` has a fault with a text, or none if that is empty.
@@ -18,7 +18,7 @@ func awaitFault(t *testing.T, nodes []*testNode, text string) {
 	t.Helper()
 	c := client(t, nodes)
 	eventually(t, func() error {
-		o, err := (&ops.Cluster{Client: c, Admin: kadm.NewClient(c)}).Overview(testContext(t))
+		o, err := (&uiclient.Cluster{Client: c, Admin: kadm.NewClient(c)}).Overview(testContext(t))
 		if err != nil {
 			return err
 		}

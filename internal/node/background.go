@@ -5,12 +5,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/cleaner"
-	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/throttle"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/scrub"
-	"github.com/chronik-go/chronik/internal/throttle"
-	"github.com/chronik-go/chronik/internal/wal"
+	"github.com/chronik-go/chronik/internal/partition/cleaner"
+	"github.com/chronik-go/chronik/internal/partition/scrub"
+	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
 // busyLog is the age of an unfinished write of the write-ahead log at which scrubbing and

@@ -4,12 +4,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/balancer"
-	"github.com/chronik-go/chronik/internal/cluster"
+	"github.com/chronik-go/chronik/internal/cluster/balancer"
+	"github.com/chronik-go/chronik/internal/cluster/gossip"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/group"
-	"github.com/chronik-go/chronik/internal/metadata"
-	"github.com/chronik-go/chronik/internal/txn"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/coord/txn"
 )
 
 func (c *Core) openBalancer() {
@@ -36,13 +36,13 @@ func (c *Core) preferLeaders() {
 }
 
 // report describes this node's disk and replicas.
-func (c *Core) report() *cluster.Report {
-	r := &cluster.Report{Unsound: c.reconciler.Unopened(), Hangs: c.raft.LogHangs()}
+func (c *Core) report() *gossip.Report {
+	r := &gossip.Report{Unsound: c.reconciler.Unopened(), Hangs: c.raft.LogHangs()}
 	if size, free, err := (dataDir{c.env.FS, c.cfg.DataDir}).Space(); err == nil {
 		r.DiskSize, r.DiskFree = size, free
 	}
 	for _, p := range c.partitions.Partitions() {
-		r.Replicas = append(r.Replicas, cluster.ReplicaReport{RaftGroup: p.Group(), Bytes: uint64(p.Size()), Written: uint64(p.Written())})
+		r.Replicas = append(r.Replicas, gossip.ReplicaReport{RaftGroup: p.Group(), Bytes: uint64(p.Size()), Written: uint64(p.Written())})
 		if replica, ok := c.raft.Group(p.Group()); ok && replica.Fenced() || len(p.Damage()) > 0 {
 			r.Unsound = append(r.Unsound, p.ReplicaID())
 		}
@@ -50,4 +50,4 @@ func (c *Core) report() *cluster.Report {
 	return r
 }
 
-func (c *Core) clocks() cluster.Clocks { return cluster.Clocks{Clock: c.env.Clock, Peers: c.env.Peers} }
+func (c *Core) clocks() gossip.Clocks { return gossip.Clocks{Clock: c.env.Clock, Peers: c.env.Peers} }

@@ -8,9 +8,9 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/chronik-go/chronik/internal/clock"
-	"github.com/chronik-go/chronik/internal/vfs"
-	"github.com/chronik-go/chronik/internal/wal"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
 type oneExtent struct{}

@@ -11,20 +11,20 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/chronik-go/chronik/internal/backup"
-	"github.com/chronik-go/chronik/internal/broker"
-	"github.com/chronik-go/chronik/internal/bucket"
-	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/throttle"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/diskspace"
+	"github.com/chronik-go/chronik/internal/kafka/broker"
 	"github.com/chronik-go/chronik/internal/partition"
-	"github.com/chronik-go/chronik/internal/remote"
-	"github.com/chronik-go/chronik/internal/throttle"
-	"github.com/chronik-go/chronik/internal/tier"
+	"github.com/chronik-go/chronik/internal/service/backup"
+	"github.com/chronik-go/chronik/internal/service/tier"
+	"github.com/chronik-go/chronik/internal/storage/diskspace"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
 
 // Stores are the object stores of a node. Each is nil without its setting.
-type Stores struct{ Own, Foreign bucket.Store }
+type Stores struct{ Own, Foreign objstore.Store }
 
 func (n *Node) readOwnStore() (err error) {
 	n.stores.Own, err = openStore("--remote-url", n.cfg.Remote.URL)
@@ -38,11 +38,11 @@ func (n *Node) readForeignStore() (err error) {
 
 // openStore checks the URL of a flag, which may be empty, and finds the keys. It sends no request,
 // because a node starts while its store is away.
-func openStore(flag, url string) (bucket.Store, error) {
+func openStore(flag, url string) (objstore.Store, error) {
 	if url == "" {
 		return nil, nil
 	}
-	s, err := bucket.Open(url)
+	s, err := objstore.Open(url)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", flag, err)
 	}
@@ -52,8 +52,8 @@ func openStore(flag, url string) (bucket.Store, error) {
 // tiers are the parts of a core that work with the bucket. A core without one has nil, whose
 // methods do nothing.
 type tiers struct {
-	clients []*bucket.Client // the node's own first
-	caches  []*remote.Cache
+	clients []*objstore.Client // the node's own first
+	caches  []*objformat.Cache
 	tier    *tier.Service
 	backups *backup.Service
 	ready   chan struct{} // closed once the node is registered, and its cluster restored
@@ -69,11 +69,11 @@ func newTiers(c *Core) *tiers {
 		return throttle.NewLimit(func() int64 { return c.configs.number(name) })
 	}
 	up, down := rate(config.RemoteCopyRate), rate(config.RemoteFetchRate)
-	stores := slices.DeleteFunc([]bucket.Store{c.env.Stores.Own, c.env.Stores.Foreign}, func(s bucket.Store) bool { return s == nil })
+	stores := slices.DeleteFunc([]objstore.Store{c.env.Stores.Own, c.env.Stores.Foreign}, func(s objstore.Store) bool { return s == nil })
 	for _, s := range stores {
-		client := &bucket.Client{Store: s, Clock: c.env.Clock, Timeout: c.tune.StoreTimeout, Up: up, Down: down}
+		client := &objstore.Client{Store: s, Clock: c.env.Clock, Timeout: c.tune.StoreTimeout, Up: up, Down: down}
 		t.clients = append(t.clients, client)
-		t.caches = append(t.caches, remote.NewCache(client, c.env.Clock, c.cfg.Limits.RemoteMemory/2/int64(len(stores))))
+		t.caches = append(t.caches, objformat.NewCache(client, c.env.Clock, c.cfg.Limits.RemoteMemory/2/int64(len(stores))))
 	}
 	return t
 }
@@ -180,30 +180,30 @@ func (t *tiers) close() {
 
 // registerBucket registers the metrics of the bucket. They are 0 on a node without one.
 func (c *Core) registerBucket(reg prometheus.Registerer) {
-	t, client := c.tiers, &bucket.Client{}
+	t, client := c.tiers, &objstore.Client{}
 	if t != nil {
 		client = t.clients[0]
 	}
-	var last remembered[remote.Status]
-	gauge := func(name, help string, of func(remote.Status) int64) {
+	var last remembered[objformat.Status]
+	gauge := func(name, help string, of func(objformat.Status) int64) {
 		metrics{reg: reg}.gauge(name, help, func() float64 {
-			return float64(of(last.get(c.env.Clock, time.Second, func() (st remote.Status) {
+			return float64(of(last.get(c.env.Clock, time.Second, func() (st objformat.Status) {
 				if t != nil {
-					st = remote.Status{Usage: t.backups.Report(remote.Query{}).Usage, Backups: t.tier.BucketState().Backups, Interval: c.configs.number(config.BackupInterval)}
+					st = objformat.Status{Usage: t.backups.Report(objformat.Query{}).Usage, Backups: t.tier.BucketState().Backups, Interval: c.configs.number(config.BackupInterval)}
 				}
 				return st
 			})))
 		})
 	}
-	gauge("remote_bytes", "Bytes of records that the partitions led here have in the bucket.", func(s remote.Status) int64 { return s.InBucket })
-	gauge("remote_only_local_bytes", "Bytes of records of the partitions led here that the bucket lacks.", func(s remote.Status) int64 { return s.OnlyLocal })
-	gauge("remote_waiting_bytes", "Bytes of records of the tiered partitions led here that wait for their upload.", func(s remote.Status) int64 { return s.Waiting })
-	gauge("remote_overdue_seconds", "For how long a partition led here has been behind with its uploads, at most.", func(s remote.Status) int64 { return s.Overdue })
-	gauge("remote_restoring_partitions", "Partitions led here that are being restored, and serve no clients yet.", func(s remote.Status) int64 { return int64(s.Restoring) })
-	gauge("remote_failing", "1 while work of this node in the bucket fails; otherwise 0.", func(s remote.Status) int64 { return int64(min(len(s.Problems), 1)) })
-	gauge("backup_interval_seconds", "The value of backup.interval.ms, in seconds.", func(s remote.Status) int64 { return s.Interval / 1000 })
-	gauge("backup_age_seconds", "Time since the last complete backup began, or -1 if none is known.", func(s remote.Status) int64 {
-		if b, ok := remote.LastDone(s.Backups); ok {
+	gauge("remote_bytes", "Bytes of records that the partitions led here have in the bucket.", func(s objformat.Status) int64 { return s.InBucket })
+	gauge("remote_only_local_bytes", "Bytes of records of the partitions led here that the bucket lacks.", func(s objformat.Status) int64 { return s.OnlyLocal })
+	gauge("remote_waiting_bytes", "Bytes of records of the tiered partitions led here that wait for their upload.", func(s objformat.Status) int64 { return s.Waiting })
+	gauge("remote_overdue_seconds", "For how long a partition led here has been behind with its uploads, at most.", func(s objformat.Status) int64 { return s.Overdue })
+	gauge("remote_restoring_partitions", "Partitions led here that are being restored, and serve no clients yet.", func(s objformat.Status) int64 { return int64(s.Restoring) })
+	gauge("remote_failing", "1 while work of this node in the bucket fails; otherwise 0.", func(s objformat.Status) int64 { return int64(min(len(s.Problems), 1)) })
+	gauge("backup_interval_seconds", "The value of backup.interval.ms, in seconds.", func(s objformat.Status) int64 { return s.Interval / 1000 })
+	gauge("backup_age_seconds", "Time since the last complete backup began, or -1 if none is known.", func(s objformat.Status) int64 {
+		if b, ok := objformat.LastDone(s.Backups); ok {
 			return int64(max(c.env.Clock.Now().Sub(b.Began), 0) / time.Second)
 		}
 		return -1

@@ -8,16 +8,16 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/admin"
 	"github.com/chronik-go/chronik/internal/auth"
-	"github.com/chronik-go/chronik/internal/broker"
-	"github.com/chronik-go/chronik/internal/history"
-	"github.com/chronik-go/chronik/internal/transport"
+	"github.com/chronik-go/chronik/internal/kafka/broker"
+	"github.com/chronik-go/chronik/internal/node/history"
+	"github.com/chronik-go/chronik/internal/node/httpserver"
+	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // Console serves pages on the admin address.
 type Console interface {
-	admin.Console
+	httpserver.Console
 	// Close ends the requests of the pages, and waits for them.
 	Close()
 }
@@ -47,7 +47,7 @@ func (n *Node) Users() *auth.Users {
 // EndLogin ends a login to the console on all nodes before its time.
 func (n *Node) EndLogin(ctx context.Context, id []byte, ends time.Time) error {
 	if (identities{n}).broker() == nil {
-		return admin.ErrNotReady
+		return httpserver.ErrNotReady
 	}
 	core := n.core.Load()
 	for node := range core.metadata.Image().Nodes {
@@ -62,7 +62,7 @@ func (n *Node) EndLogin(ctx context.Context, id []byte, ends time.Time) error {
 func (n *Node) Answer(ctx context.Context, node int32, as auth.Connection, request []byte) ([]byte, error) {
 	b := identities{n}.broker()
 	if b == nil {
-		return nil, admin.ErrNotReady
+		return nil, httpserver.ErrNotReady
 	}
 	return b.AnswerConsole(ctx, node, as, request)
 }
@@ -71,7 +71,7 @@ func (n *Node) Answer(ctx context.Context, node int32, as auth.Connection, reque
 func (n *Node) Reaches(node int32) error {
 	b := identities{n}.broker()
 	if b == nil {
-		return admin.ErrNotReady
+		return httpserver.ErrNotReady
 	}
 	return b.ConsoleReaches(node)
 }

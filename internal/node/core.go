@@ -10,30 +10,30 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chronik-go/chronik/internal/auth"
-	"github.com/chronik-go/chronik/internal/balancer"
-	"github.com/chronik-go/chronik/internal/broker"
-	"github.com/chronik-go/chronik/internal/cleaner"
-	"github.com/chronik-go/chronik/internal/clock"
-	"github.com/chronik-go/chronik/internal/cluster"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/throttle"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/cluster/balancer"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
+	"github.com/chronik-go/chronik/internal/cluster/gossip"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/controller"
-	"github.com/chronik-go/chronik/internal/controller/bootstrap"
-	"github.com/chronik-go/chronik/internal/diskspace"
-	"github.com/chronik-go/chronik/internal/group"
-	"github.com/chronik-go/chronik/internal/link"
-	"github.com/chronik-go/chronik/internal/metadata"
-	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/broker"
 	"github.com/chronik-go/chronik/internal/partition"
-	"github.com/chronik-go/chronik/internal/reconcile"
-	"github.com/chronik-go/chronik/internal/recovery"
-	"github.com/chronik-go/chronik/internal/registry"
-	"github.com/chronik-go/chronik/internal/scrub"
-	"github.com/chronik-go/chronik/internal/throttle"
-	"github.com/chronik-go/chronik/internal/tier"
-	"github.com/chronik-go/chronik/internal/transport"
-	"github.com/chronik-go/chronik/internal/txn"
-	"github.com/chronik-go/chronik/internal/vfs"
-	"github.com/chronik-go/chronik/internal/wal"
+	"github.com/chronik-go/chronik/internal/partition/cleaner"
+	"github.com/chronik-go/chronik/internal/partition/scrub"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/schema/registry"
+	"github.com/chronik-go/chronik/internal/service/link"
+	"github.com/chronik-go/chronik/internal/service/reconcile"
+	"github.com/chronik-go/chronik/internal/service/recovery"
+	"github.com/chronik-go/chronik/internal/service/tier"
+	"github.com/chronik-go/chronik/internal/storage/diskspace"
+	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
 // Peers reaches the other nodes: *transport.Client, or a simulated network.
@@ -111,7 +111,7 @@ type Tuning struct {
 	Coordinator func(*group.Config)
 	// Transactions changes the coordinator of transactions.
 	Transactions func(*txn.Config)
-	// Tier changes tiered storage and backups, and StoreTimeout is bucket.Client.Timeout.
+	// Tier changes tiered storage and backups, and StoreTimeout is objstore.Client.Timeout.
 	Tier         func(*tier.Config)
 	StoreTimeout time.Duration
 	Links        func(*link.Config)
@@ -145,7 +145,7 @@ type Core struct {
 	raft        *multiraft.Service
 	metadata    *controller.StateMachine
 	controller  *controller.Controller
-	view        *cluster.View
+	view        *gossip.View
 	partitions  *partition.Manager
 	configs     *configs
 	throttle    *throttle.Replication
@@ -191,7 +191,7 @@ func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 	if err := env.Identity.CheckLog(c.metadata.Image().ClusterID); err != nil {
 		return nil, err
 	}
-	c.view = cluster.NewView(c.cfg.ID(), c.metadata, env.Peers, env.Clock)
+	c.view = gossip.NewView(c.cfg.ID(), c.metadata, env.Peers, env.Clock)
 	c.configs = newConfigs(c.cfg, c.metadata)
 	c.configs.outdated.Store(true)
 	c.configs.behind = c.view.Behind

@@ -12,12 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/metadata"
-	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/vfs"
-	"github.com/chronik-go/chronik/internal/wal"
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/storage/wal"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // scrubOften makes each node scrub its disk without a pause between two passes.

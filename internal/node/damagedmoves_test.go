@@ -5,12 +5,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/controller"
-	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/reconcile"
-	"github.com/chronik-go/chronik/internal/vfs"
-	"github.com/chronik-go/chronik/internal/wal"
+	"github.com/chronik-go/chronik/internal/service/reconcile"
+	"github.com/chronik-go/chronik/internal/storage/wal"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // The only replicas of some partitions are damaged, so their new replicas never catch up. A sound

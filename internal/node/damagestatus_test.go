@@ -8,10 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/metadata"
-	"github.com/chronik-go/chronik/internal/ops"
-	"github.com/chronik-go/chronik/internal/vfs"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/testutil/long"
+	uiclient "github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // An only replica with damage still leads and is in sync, so the metadata show no problem.
@@ -28,7 +28,7 @@ func TestTheStatusNamesDamagedRecords(t *testing.T) {
 	status := func(healthy bool, want string) {
 		t.Helper()
 		eventually(t, func() error {
-			o, err := (&ops.Cluster{Client: c, Admin: kadm.NewClient(c)}).Overview(testContext(t))
+			o, err := (&uiclient.Cluster{Client: c, Admin: kadm.NewClient(c)}).Overview(testContext(t))
 			if err != nil {
 				return err
 			}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth/certs/certstest"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/docpage"
+	"github.com/chronik-go/chronik/internal/testutil/docpage"
 )
 
 const (

@@ -13,11 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/metadata/metadatatest"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/metadata"
-	"github.com/chronik-go/chronik/internal/metadata/metadatatest"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // dynamicProbes has a new value for each broker config that can be changed at run time, and the
@@ -94,11 +94,11 @@ func startSingle(t *testing.T, static map[string]string) (*testNode, *kgo.Client
 	return n, c
 }
 
-// accessConfigs decide who may do what, in the whole cluster. Tests of internal/broker change them
+// accessConfigs decide who may do what, in the whole cluster. Tests of internal/kafka/broker change them
 // and see the effect on clients.
 var accessConfigs = []string{config.AuthorizerMode, config.SuperUsers, config.AllowWithoutACL, config.SASLMechanisms}
 
-// balanceConfigs decide where partitions are. Tests of internal/controller change them and see the
+// balanceConfigs decide where partitions are. Tests of internal/cluster/controller change them and see the
 // effect.
 var balanceConfigs = []string{config.PartitionBalance, config.PartitionAbsence, config.Drain}
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/chronik-go/chronik/internal/controller"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
 )
 
 // This file has the methods for a program that embeds a node. They stand in for Kafka requests and

@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/vfs"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // cramped starts three nodes whose free disk space is set by the test. At first there is enough.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/cluster"
-	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/gossip"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
 
 const (
@@ -30,13 +30,13 @@ const (
 )
 
 // partitionHealth is the last judgement about the partitions of the cluster.
-type partitionHealth struct{ remembered[cluster.Health] }
+type partitionHealth struct{ remembered[gossip.Health] }
 
 // of returns the health of the cluster's partitions, as this node sees it. The result may be a
 // second old.
-func (h *partitionHealth) of(c *Core) cluster.Health {
-	return h.get(c.env.Clock, healthAge, func() cluster.Health {
-		return cluster.Examine(c.view, c.cfg.ID(), c.metadata.Image(), listedPartitions)
+func (h *partitionHealth) of(c *Core) gossip.Health {
+	return h.get(c.env.Clock, healthAge, func() gossip.Health {
+		return gossip.Examine(c.view, c.cfg.ID(), c.metadata.Image(), listedPartitions)
 	})
 }
 
@@ -95,7 +95,7 @@ func (n *Node) watchPartitions(c *Core) {
 	}
 }
 
-func stateOf(h *cluster.Health) string {
+func stateOf(h *gossip.Health) string {
 	switch {
 	case h.Leaderless > 0:
 		return someStopped
@@ -105,7 +105,7 @@ func stateOf(h *cluster.Health) string {
 	return allSound
 }
 
-func (n *Node) logPartitions(state string, h *cluster.Health) {
+func (n *Node) logPartitions(state string, h *gossip.Health) {
 	if state == allSound {
 		n.log.Info(state, "partitions", h.Partitions)
 		return

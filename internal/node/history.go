@@ -3,8 +3,8 @@ package node
 import (
 	"time"
 
-	"github.com/chronik-go/chronik/internal/history"
-	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/node/history"
 )
 
 // keepHistory takes a sample at each step of the wall clock, until the node closes.

@@ -3,15 +3,15 @@ package node
 import (
 	"context"
 
-	"github.com/chronik-go/chronik/internal/backup"
-	"github.com/chronik-go/chronik/internal/cluster"
-	"github.com/chronik-go/chronik/internal/controller"
-	"github.com/chronik-go/chronik/internal/link"
-	"github.com/chronik-go/chronik/internal/reconcile"
-	"github.com/chronik-go/chronik/internal/recovery"
-	"github.com/chronik-go/chronik/internal/registry"
-	"github.com/chronik-go/chronik/internal/tier"
-	"github.com/chronik-go/chronik/internal/transport"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/gossip"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/schema/registry"
+	"github.com/chronik-go/chronik/internal/service/backup"
+	"github.com/chronik-go/chronik/internal/service/link"
+	"github.com/chronik-go/chronik/internal/service/reconcile"
+	"github.com/chronik-go/chronik/internal/service/recovery"
+	"github.com/chronik-go/chronik/internal/service/tier"
 )
 
 // Core is a transport.Handler: it gives each part the messages that other nodes send to it.
@@ -66,7 +66,7 @@ func (c *Core) HandleCall(ctx context.Context, from int32, method uint16, body [
 		return c.tiers.handleCall(ctx, c.cfg.ID(), method, body)
 	case link.Method:
 		return tier.Serve(ctx, body, c.Links.Handle)
-	case cluster.ReportMethod:
+	case gossip.ReportMethod:
 		return c.report().Encode(), nil
 	case reconcile.WithoutMethod:
 		return c.reconciler.HandleWithout(ctx, body)
@@ -76,7 +76,7 @@ func (c *Core) HandleCall(ctx context.Context, from int32, method uint16, body [
 		return c.Registry.HandleCall(ctx, body)
 	case recovery.Method, recovery.MetadataMethod:
 		return c.Recovery.HandleCall(ctx, method, body)
-	case cluster.TimeMethod:
+	case gossip.TimeMethod:
 		return c.clocks().Tell(), nil
 	}
 	return c.broker.HandleCall(ctx, from, method, body)

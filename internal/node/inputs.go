@@ -10,9 +10,9 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/controller/bootstrap"
-	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // input reads and judges what a setting names: a URL, a file or a directory. It changes nothing,

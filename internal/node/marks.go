@@ -4,9 +4,9 @@ import (
 	"crypto/rand"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/clock"
-	"github.com/chronik-go/chronik/internal/controller/bootstrap"
-	"github.com/chronik-go/chronik/internal/transport"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
+	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 const (

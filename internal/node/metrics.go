@@ -5,14 +5,14 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/chronik-go/chronik/internal/cleaner"
-	"github.com/chronik-go/chronik/internal/cluster"
-	"github.com/chronik-go/chronik/internal/metadata"
-	"github.com/chronik-go/chronik/internal/netlimit"
+	"github.com/chronik-go/chronik/internal/base/netlimit"
+	"github.com/chronik-go/chronik/internal/base/throttle"
+	"github.com/chronik-go/chronik/internal/cluster/gossip"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/partition"
-	"github.com/chronik-go/chronik/internal/scrub"
-	"github.com/chronik-go/chronik/internal/throttle"
-	"github.com/chronik-go/chronik/internal/txn"
+	"github.com/chronik-go/chronik/internal/partition/cleaner"
+	"github.com/chronik-go/chronik/internal/partition/scrub"
 )
 
 // metrics registers values that are read at each scrape.
@@ -43,7 +43,7 @@ func truth(b bool) float64 {
 }
 
 // registerListener registers the metrics of a listener. The listener for Kafka clients registers
-// its own, in internal/server.
+// its own, in internal/kafka/server.
 func registerListener(reg prometheus.Registerer, subsystem, who string, l interface {
 	Connections() int
 	Refused(reason string) int64
@@ -57,7 +57,7 @@ func registerListener(reg prometheus.Registerer, subsystem, who string, l interf
 
 // registerMetrics registers the metrics of the core's parts. health returns the health of the
 // cluster's partitions.
-func (c *Core) registerMetrics(reg prometheus.Registerer, health func() cluster.Health) {
+func (c *Core) registerMetrics(reg prometheus.Registerer, health func() gossip.Health) {
 	m := metrics{reg: reg}
 	c.registerRaft(m)
 	c.registerPartitions(m, health)
@@ -131,7 +131,7 @@ func (c *Core) registerRaft(m metrics) {
 	m.gauge("replicas_fenced", "Replicas stopped after damage or a violated invariant. They take no part.", of(func(f raftFigures) float64 { return float64(f.fenced) }))
 }
 
-func (c *Core) registerPartitions(m metrics, health func() cluster.Health) {
+func (c *Core) registerPartitions(m metrics, health func() gossip.Health) {
 	m.gauge("partitions", "Partition replicas on this node. Compare the nodes.", func() float64 { return float64(len(c.partitions.Partitions())) })
 	m.gauge("partitions_most", "Partition replicas that this node has memory for. Topics beyond it are refused.", func() float64 { return float64(c.cfg.Room()) })
 	m.gauge("partitions_leaderless", "Partitions of the cluster without a leader that clients can be sent to, as this node sees them: each node counts all of them.",

@@ -3,7 +3,7 @@ package node
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/chronik-go/chronik/internal/version"
+	"github.com/chronik-go/chronik/internal/base/version"
 )
 
 // labelled are metrics with a series for each of many things, such as topics. Only those that exist

@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/chronik-go/chronik/internal/cluster"
-	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/cluster/gossip"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // measured returns the sum of a metric's series on a node. want are labels that a series must have,
@@ -181,12 +181,12 @@ func TestLogSaysThatPartitionsSuffer(t *testing.T) {
 	long.TestOrRace(t)
 	t.Parallel()
 	for _, c := range []struct {
-		health cluster.Health
+		health gossip.Health
 		want   string
 	}{
-		{cluster.Health{Partitions: 5}, allSound},
-		{cluster.Health{Partitions: 5, UnderReplicated: 3}, someLack},
-		{cluster.Health{Partitions: 5, UnderReplicated: 3, Leaderless: 1}, someStopped},
+		{gossip.Health{Partitions: 5}, allSound},
+		{gossip.Health{Partitions: 5, UnderReplicated: 3}, someLack},
+		{gossip.Health{Partitions: 5, UnderReplicated: 3, Leaderless: 1}, someStopped},
 	} {
 		if got := stateOf(&c.health); got != c.want {
 			t.Errorf("%+v: %s", c.health, got)

@@ -22,21 +22,21 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
-	"github.com/chronik-go/chronik/internal/admin"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/tokens"
-	"github.com/chronik-go/chronik/internal/clock"
-	"github.com/chronik-go/chronik/internal/cluster"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/loglines"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
+	"github.com/chronik-go/chronik/internal/cluster/gossip"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/controller/bootstrap"
-	"github.com/chronik-go/chronik/internal/diskspace"
-	"github.com/chronik-go/chronik/internal/loglines"
-	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/node/httpserver"
 	"github.com/chronik-go/chronik/internal/partition"
-	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/transport"
-	"github.com/chronik-go/chronik/internal/vfs"
-	"github.com/chronik-go/chronik/internal/wal"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/storage/diskspace"
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
 // Names in a data directory.
@@ -87,13 +87,13 @@ type Node struct {
 	marks     atomic.Pointer[bootstrap.Marks] // set once the node belongs to a cluster
 	formation *bootstrap.Formation
 	peers     *peers
-	releases  cluster.Releases
+	releases  gossip.Releases
 	certs     certificates
 	tokens    *tokens.Verifier // nil without an identity provider
 	auditFile *os.File         // nil without --audit-log
 	server    *transport.Server
 	client    *transport.Client
-	admin     *admin.Server
+	admin     *httpserver.Server
 	console   Console
 	wal       *wal.Log
 	kafka     kafka
@@ -391,7 +391,7 @@ func (n *Node) run() error {
 	metrics{reg: n.reg, subsystem: "peer"}.gauge("port_open",
 		"1 while ACLs are enforced, but any program that reaches this node's port for other nodes can join the cluster and bypass them; otherwise 0.",
 		func() float64 { return truth(n.admitsStrangers(c)) })
-	c.registerMetrics(n.reg, func() cluster.Health { return n.health.of(c) })
+	c.registerMetrics(n.reg, func() gossip.Health { return n.health.of(c) })
 	if err := n.serve(c); err != nil {
 		return err
 	}

@@ -6,10 +6,10 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/chronik-go/chronik/internal/controller/bootstrap"
-	"github.com/chronik-go/chronik/internal/metadata"
-	"github.com/chronik-go/chronik/internal/recovery"
-	"github.com/chronik-go/chronik/internal/transport"
+	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/service/recovery"
 )
 
 // foundAgain carries out the order of `chronik recover`, if the node has one.

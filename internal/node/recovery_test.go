@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/controller"
-	"github.com/chronik-go/chronik/internal/recovery"
+	"github.com/chronik-go/chronik/internal/service/recovery"
 )
 
 // Two of three voters are lost, with the only replica of a queue. The fourth node keeps running.

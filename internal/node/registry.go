@@ -5,15 +5,15 @@ import (
 	"errors"
 	"sync/atomic"
 
-	"github.com/chronik-go/chronik/internal/admin"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/certs"
-	"github.com/chronik-go/chronik/internal/broker"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/controller"
-	"github.com/chronik-go/chronik/internal/metadata"
-	"github.com/chronik-go/chronik/internal/registry"
-	"github.com/chronik-go/chronik/internal/transport"
+	"github.com/chronik-go/chronik/internal/kafka/broker"
+	"github.com/chronik-go/chronik/internal/node/httpserver"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/schema/registry"
 )
 
 func newRegistry(c *Core) (*registry.Registry, error) {
@@ -68,7 +68,7 @@ func openRegistry(n *Node, c *Core) error {
 	if n.cfg.Registry.Addr == "" {
 		return nil
 	}
-	cfg := admin.RegistryConfig{
+	cfg := httpserver.RegistryConfig{
 		Addr: n.cfg.Registry.Addr, Logger: n.log, Identities: identities{n}, Audit: n.audit, Hosts: n.ownNames(), Registry: c.Registry,
 		Open: config.RegistryFor(n.cfg) == config.ForEveryone, Refuses: identities{n}.refusedBy(config.RegistryAsConsole(n.cfg)), Users: n.Users,
 		Policy: func(ctx context.Context, loggedIn bool) (*auth.Policy, error) {
@@ -78,7 +78,7 @@ func openRegistry(n *Node, c *Core) error {
 	if n.cfg.CertsDir != "" {
 		cfg.TLS = n.certs.stores[n.cfg.CertsDir].Server(certs.Requested)
 	}
-	s, err := admin.StartRegistry(cfg)
+	s, err := httpserver.StartRegistry(cfg)
 	if err != nil {
 		return err
 	}
@@ -88,7 +88,9 @@ func openRegistry(n *Node, c *Core) error {
 }
 
 // registryPort is the part of a Node that serves the schema registry.
-type registryPort struct{ registry atomic.Pointer[admin.Server] }
+type registryPort struct {
+	registry atomic.Pointer[httpserver.Server]
+}
 
 // RegistryAddr returns the address of the schema registry once the node is ready, empty if it has
 // none.

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
 // remembered caches a figure that is computed from every partition. Several metrics are parts of

@@ -14,7 +14,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth/certs/certstest"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // Each listener has its own clients, who are told the addresses of that listener only.

@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/metadata"
-	"github.com/chronik-go/chronik/internal/ops"
+	uiclient "github.com/chronik-go/chronik/internal/ui/client"
 )
 
 func TestAGenerousSizeLimitRefusesOnlyBatchesThatAreTooLarge(t *testing.T) {
@@ -48,7 +48,7 @@ func TestANodeThatLacksAListenerIsNamedAndAvoided(t *testing.T) {
 	status := func(c *kgo.Client, healthy bool, want ...string) {
 		t.Helper()
 		eventually(t, func() error {
-			o, err := (&ops.Cluster{Client: c, Admin: kadm.NewClient(c)}).Overview(testContext(t))
+			o, err := (&uiclient.Cluster{Client: c, Admin: kadm.NewClient(c)}).Overview(testContext(t))
 			if err != nil {
 				return err
 			}

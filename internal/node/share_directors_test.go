@@ -12,11 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/controller"
-	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/ops"
 	"github.com/chronik-go/chronik/internal/partition/share"
+	"github.com/chronik-go/chronik/internal/testutil/long"
+	uiclient "github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // In these tests all clients are anonymous. The operator's changes go to the controller.
@@ -85,8 +85,8 @@ func (j *jobs) setAsClient(n *testNode, replace bool, name, value string) error 
 	return kerr.ErrorForCode(resp.Resources[0].ErrorCode)
 }
 
-func (j *jobs) operator() *ops.Cluster {
-	return &ops.Cluster{Client: j.c, Admin: kadm.NewClient(j.c)}
+func (j *jobs) operator() *uiclient.Cluster {
+	return &uiclient.Cluster{Client: j.c, Admin: kadm.NewClient(j.c)}
 }
 
 // awaitWaitingLetters waits until `cluster status` and `group describe` give a reason.

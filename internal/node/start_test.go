@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/clock"
-	"github.com/chronik-go/chronik/internal/controller/bootstrap"
-	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/transport"
-	"github.com/chronik-go/chronik/internal/vfs"
-	"github.com/chronik-go/chronik/internal/wal"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/storage/wal"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // dyingPeer is node 2. It dies just after the core has found it connected.

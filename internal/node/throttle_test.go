@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/reconcile"
+	"github.com/chronik-go/chronik/internal/service/reconcile"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 func set(name, value string) kadm.AlterConfig {

@@ -3,9 +3,9 @@ package node
 import (
 	"time"
 
-	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/partition"
-	"github.com/chronik-go/chronik/internal/txn"
 )
 
 // openTransactions opens the coordinator of the transactional ids whose partitions of

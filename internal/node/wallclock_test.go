@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // A node with a wrong clock leads nothing while others can, and joins no cluster. Once its clock is

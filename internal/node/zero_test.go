@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // Kafka's node ids begin at 0, and a cluster that is moved keeps them.

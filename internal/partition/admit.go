@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // admit checks a batch on its own, without the partition's state. It runs on the caller's

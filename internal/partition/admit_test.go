@@ -7,8 +7,8 @@ import (
 	"math"
 	"testing"
 
-	"github.com/chronik-go/chronik/internal/batchgen"
-	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/storage/batchgen"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // content is what makeBatch puts into a batch.

@@ -3,7 +3,7 @@ package partition
 import (
 	"time"
 
-	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // SyncWithin implements multiraft.Cacher for write.caching. Only plain and idempotent batches of

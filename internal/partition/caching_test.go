@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 func TestOnlyPlainRecordsOfTopicsWithWriteCachingAreCached(t *testing.T) {

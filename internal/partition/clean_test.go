@@ -12,11 +12,11 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/segment"
-	"github.com/chronik-go/chronik/internal/segment/compact"
-	"github.com/chronik-go/chronik/internal/transport"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/storage/segment"
+	"github.com/chronik-go/chronik/internal/storage/segment/compact"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // compactedCluster returns two replicas of a compacted topic, of which the second has only applied

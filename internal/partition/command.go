@@ -38,7 +38,7 @@ const (
 	// (TakeOver). No other replica applies it, because all later members begin with a snapshot.
 	commandAdopt commandKind = 4
 	// commandList replaces the list of objects. The body has the version that it replaces, as a
-	// varint, and the new remote.List. The argument is the leader's term.
+	// varint, and the new objformat.List. The argument is the leader's term.
 	commandList commandKind = 8
 	// commandImport is a step of a restore. The body has an Import as a line of JSON, and its
 	// batches. The argument is the leader's term.

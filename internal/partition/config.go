@@ -3,10 +3,10 @@ package partition
 import (
 	"time"
 
-	"github.com/chronik-go/chronik/internal/defaults"
+	"github.com/chronik-go/chronik/internal/base/defaults"
 	"github.com/chronik-go/chronik/internal/partition/producers"
-	"github.com/chronik-go/chronik/internal/segment/seal"
-	"github.com/chronik-go/chronik/internal/transport"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/storage/segment/seal"
 )
 
 // Limits bound the memory and the background work of a node's partitions. Zero means the default.

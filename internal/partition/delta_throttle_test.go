@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/throttle"
+	"github.com/chronik-go/chronik/internal/base/throttle"
 )
 
 // throttledCopy returns a cluster with one slot, in which node 1 catches up at *rate bytes a

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/partition/store"
-	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // DirName returns the path of a replica's directory below ManagerConfig.Dir: TOPIC/PARTITION.LOG.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/partition/producers"
 	"github.com/chronik-go/chronik/internal/partition/store"
-	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // Errors of Produce, Fetch and the offset lookups, beside those of multiraft. Match them with

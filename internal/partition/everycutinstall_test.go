@@ -6,11 +6,11 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition/catchup"
-	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/transport"
-	"github.com/chronik-go/chronik/internal/wal"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
 // crowdOut lets the other group fill the log, until the replica's group has been carried forward

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/extent"
-	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/vfs"
-	"github.com/chronik-go/chronik/internal/wal"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/storage/extent"
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
 // randomSolo returns a replica whose limits depend on the seed, and the source of later choices.

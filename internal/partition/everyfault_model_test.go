@@ -13,10 +13,10 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/chronik-go/chronik/internal/extent"
-	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/segment/seal"
-	"github.com/chronik-go/chronik/internal/vfs"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/storage/extent"
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/storage/segment/seal"
 )
 
 // The fixtures of the enumerating tests. In each, three replicas have written three segments of

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/segment/manifest"
-	"github.com/chronik-go/chronik/internal/transport"
-	"github.com/chronik-go/chronik/internal/vfs"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // These tests enumerate the faults that the promise of docs/damage.md covers, for three replicas.

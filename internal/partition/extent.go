@@ -1,9 +1,9 @@
 package partition
 
 import (
-	"github.com/chronik-go/chronik/internal/extent"
-	"github.com/chronik-go/chronik/internal/segment"
-	"github.com/chronik-go/chronik/internal/wal"
+	"github.com/chronik-go/chronik/internal/storage/extent"
+	"github.com/chronik-go/chronik/internal/storage/segment"
+	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
 // A busy partition's records are written to disk only once: the write-ahead log writes them to an

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/chronik-go/chronik/internal/multiraft"
-	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
 // FetchRequest asks for records from an offset on.
@@ -62,7 +62,7 @@ type EpochEnd struct {
 // Fetch reads committed records. Errors: ErrFencedLeaderEpoch, ErrUnknownLeaderEpoch (checked
 // first), multiraft.ErrNotLeader, *OffsetOutOfRangeError, ErrOffsetNotAvailable (followers only),
 // ErrStorage, *integrity.DamageError (which matches ErrStorage). While records are on their way
-// from the bucket, the error has a *remote.Coming, and the result's offsets are valid.
+// from the bucket, the error has a *objformat.Coming, and the result's offsets are valid.
 //
 // A replica that was cut off may still believe that it leads, and refuse an offset that exists on
 // the new leader. So the caller must call Confirm before it reports such an *OffsetOutOfRangeError

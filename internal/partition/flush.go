@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/partition/store"
-	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
 // upkeep flushes a partition, gives its checkpoints to the write-ahead log, and removes files that

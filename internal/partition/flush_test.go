@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/vfs"
-	"github.com/chronik-go/chronik/internal/wal"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
 // The records that a checkpoint covers must be found after a power cut, so that the names of all

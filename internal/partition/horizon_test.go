@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/partition/catchup"
-	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/segment/compact"
-	"github.com/chronik-go/chronik/internal/transport"
-	"github.com/chronik-go/chronik/internal/vfs"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/storage/segment/compact"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // cleanAlone compacts a replica as the release before did: tombstones go, whatever the other

@@ -3,8 +3,8 @@ package partition
 import (
 	"fmt"
 
-	"github.com/chronik-go/chronik/internal/multiraft"
-	"github.com/chronik-go/chronik/internal/wal"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
 // NewHost returns the Host for a node's log and raft service.

@@ -5,8 +5,8 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // cutOff has node 1 take over and commit batches, unnoticed by the leader. The old leader goes on

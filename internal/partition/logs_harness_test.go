@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // writeKeys commits one batch with a record for each key. Only the leader applies it.

@@ -12,11 +12,11 @@ import (
 
 	"github.com/chronik-go/chronik/internal/partition/catchup"
 	"github.com/chronik-go/chronik/internal/partition/store"
-	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/segment/compact"
-	"github.com/chronik-go/chronik/internal/segment/manifest"
-	"github.com/chronik-go/chronik/internal/transport"
-	"github.com/chronik-go/chronik/internal/wal"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/storage/segment/compact"
+	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
+	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
 // loseFile restarts the first node without the file that holds an offset. The node leads again, and

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/batchgen"
-	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/multiraft"
-	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/storage/batchgen"
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // The model test drives three state machines through random events: proposals that are aborted or

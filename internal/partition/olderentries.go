@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
 // olderEntriesPause is how long one leader must have led, in a cluster without an older release,

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/segment/upgrade"
-	"github.com/chronik-go/chronik/internal/vfs"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/storage/segment/upgrade"
 )
 
 // A checkpoint is written after the flush of what it covers, so that records that are missing below

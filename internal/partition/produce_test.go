@@ -7,8 +7,8 @@ import (
 	"math"
 	"testing"
 
-	"github.com/chronik-go/chronik/internal/multiraft"
-	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 func TestProduceMergesIntoOneEntryAndStampsOffsets(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/partition/integrity"
-	"github.com/chronik-go/chronik/internal/transport"
-	"github.com/chronik-go/chronik/internal/vfs"
+	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // withOneFile returns a cluster whose first node leads. One comparison covers all of its records.

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/partition/catchup"
-	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/transport"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // TestRandomChangesBetweenChunks is TestRandomCompactionDamageAndRepair with a network that holds

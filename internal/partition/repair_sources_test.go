@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/throttle"
 	"github.com/chronik-go/chronik/internal/partition/catchup"
-	"github.com/chronik-go/chronik/internal/throttle"
-	"github.com/chronik-go/chronik/internal/transport"
+	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // The replica that a repair asks first does not answer. The repair waits for it once, and not

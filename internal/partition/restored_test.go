@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/vfs"
-	"github.com/chronik-go/chronik/internal/wal"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
 // nodeCopy is a backup of a node.

@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/clock"
-	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/partition/share"
-	"github.com/chronik-go/chronik/internal/remote"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
 // Shares serves the share groups of a partition (package share). Its methods are safe for
@@ -49,8 +49,8 @@ type shareQueue struct {
 	group   string
 	waiters []*Waiter // the one that has waited longest first
 	timer   clock.Timer
-	due     time.Duration  // of timer; 0: not set
-	coming  *remote.Coming // the last download for which its records have waited, or nil
+	due     time.Duration     // of timer; 0: not set
+	coming  *objformat.Coming // the last download for which its records have waited, or nil
 	// The sizes of the last batch that was read, and of each of its records.
 	batchBytes, recordBytes int64
 }

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition/share"
-	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/remote"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // ShareTicket is a moment in the term of a leader. If an entry that was proposed after it is
@@ -85,7 +85,7 @@ func (s *Shares) Lock(m *ShareMember, t *share.Take, maxBytes int, w *Waiter) (D
 			err = nil
 			continue
 		}
-		if coming, ok := errors.AsType[*remote.Coming](err); ok {
+		if coming, ok := errors.AsType[*objformat.Coming](err); ok {
 			q.coming, err = coming, nil
 			break
 		}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/partition/catchup"
-	"github.com/chronik-go/chronik/internal/transport"
+	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // slowLink carries the chunks for the node with index 1, one in each interval and in order. Like

@@ -1,6 +1,6 @@
 package partition
 
-import "github.com/chronik-go/chronik/internal/segment/upgrade"
+import "github.com/chronik-go/chronik/internal/storage/segment/upgrade"
 
 // Summary is a checkpoint's description of a partition, for tools that read a data directory.
 type Summary upgrade.Checkpoint

@@ -14,10 +14,10 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/chronik-go/chronik/internal/clock"
-	"github.com/chronik-go/chronik/internal/multiraft"
-	"github.com/chronik-go/chronik/internal/remote"
-	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
 // Tier is the part of a partition that concerns the bucket. It keeps the list of objects, removes
@@ -29,7 +29,7 @@ import (
 // where this replica's files begin, and is all that catch-up and repair know.
 type Tier struct {
 	p    *Partition
-	list atomic.Pointer[remote.List] // the applied one; nil while there is none
+	list atomic.Pointer[objformat.List] // the applied one; nil while there is none
 	// offloading is held while the local start moves.
 	offloading sync.Mutex
 	probing    atomic.Bool // a timer will run offload again
@@ -43,7 +43,7 @@ type Tier struct {
 
 // Bucket connects a node's partitions to the bucket. The functions must be quick.
 type Bucket struct {
-	Cache *remote.Cache
+	Cache *objformat.Cache
 	// Usable says that the bucket answers, and is this cluster's.
 	Usable func() bool
 	// Tight says that the disk is getting full.
@@ -54,20 +54,20 @@ type Bucket struct {
 
 // tierState is a part of the applied state.
 type tierState struct {
-	list     remote.List
+	list     objformat.List
 	imported bool // all records of the origin are here
 }
 
-var noList remote.List
+var noList objformat.List
 
 // Tier returns the partition's side of tiered storage.
 func (p *parts) Tier() *Tier { return &p.tier }
 
 // List returns the applied list, which the caller must not change.
-func (t *Tier) List() *remote.List { return cmp.Or(t.list.Load(), &noList) }
+func (t *Tier) List() *objformat.List { return cmp.Or(t.list.Load(), &noList) }
 
 // Folder returns the place of the partition's objects.
-func (t *Tier) Folder() remote.Folder { return remote.FolderOf(t.p.topicID, t.p.index) }
+func (t *Tier) Folder() objformat.Folder { return objformat.FolderOf(t.p.topicID, t.p.index) }
 
 // Config returns the topic's present configuration.
 func (t *Tier) Config() TopicConfig { return t.p.m.topicConfig(t.p.topic) }
@@ -95,11 +95,11 @@ func (t *Tier) Local(f func(l *segment.Log) error) error {
 func (t *Tier) LocalStart() int64 { return max(t.p.logStart.Load(), t.p.health.Start()) }
 
 // Saved returns what the partition would be restored from at this moment.
-func (t *Tier) Saved() remote.Saved {
+func (t *Tier) Saved() objformat.Saved {
 	p := t.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := remote.Saved{List: p.st.tier.list, Term: p.st.term}
+	s := objformat.Saved{List: p.st.tier.list, Term: p.st.term}
 	if p.st.shares.Bytes() > 0 {
 		s.Shares = p.st.shares.Encode()
 	}
@@ -111,9 +111,9 @@ var ErrOvertaken = errors.New("partition: an earlier entry has come in between")
 
 // Commit replaces the list of the version base by next, if this replica leads in term. After an
 // error the list may be replaced nevertheless, until another one is.
-func (t *Tier) Commit(ctx context.Context, term uint64, base int64, next remote.List) error {
+func (t *Tier) Commit(ctx context.Context, term uint64, base int64, next objformat.List) error {
 	encoded := next.Append(nil)
-	if _, _, err := remote.DecodeList(encoded); err != nil { // It would fence all replicas.
+	if _, _, err := objformat.DecodeList(encoded); err != nil { // It would fence all replicas.
 		return err
 	}
 	err := t.propose(ctx, term, commandList, append(binary.AppendVarint(nil, base), encoded...))
@@ -142,7 +142,7 @@ func (t *Tier) propose(ctx context.Context, arg uint64, kind commandKind, body [
 func (t *Tier) applyList(e *raftpb.Entry) error {
 	p, body := t.p, commandBody(e.Data)
 	base, n := binary.Varint(body)
-	next, _, err := remote.DecodeList(body[max(n, 0):])
+	next, _, err := objformat.DecodeList(body[max(n, 0):])
 	if err != nil {
 		return fmt.Errorf("%w: %w", errCommand, err)
 	}
@@ -170,7 +170,7 @@ func (t *Tier) logStartOf(st *state, local int64) int64 {
 
 // listed returns the offset below which a replica with this state needs no files.
 func (s *state) listed() int64 {
-	if s.tier.list.Mode != remote.Tiered {
+	if s.tier.list.Mode != objformat.Tiered {
 		return 0
 	}
 	return min(s.tier.list.End, s.end)
@@ -181,7 +181,7 @@ func (s *state) listed() int64 {
 // because the manager's step runs both this and the flush.
 func (t *Tier) offload() {
 	p, b := t.p, t.p.m.cfg.Bucket
-	if t.List().Mode != remote.Tiered || b == nil || !b.Usable() {
+	if t.List().Mode != objformat.Tiered || b == nil || !b.Usable() {
 		return
 	}
 	cfg, now := t.Config().Tiering, p.m.cfg.Clock.Now()
@@ -200,7 +200,7 @@ func (t *Tier) offload() {
 		}
 		t.offloading.Lock()
 		defer t.offloading.Unlock()
-		if list := t.List(); list.Mode == remote.Tiered {
+		if list := t.List(); list.Mode == objformat.Tiered {
 			l.SetStart(t.present(list, l.State().Start, min(start, list.End, p.hw.Load())))
 		}
 		return nil
@@ -215,10 +215,10 @@ const probePause = 100 * time.Millisecond
 
 // present returns how far the bucket has the listed offsets [from, to), without waiting for it. The
 // list alone does not say that: objects may be deleted by hand, or lost with their bucket.
-func (t *Tier) present(list *remote.List, from, to int64) int64 {
+func (t *Tier) present(list *objformat.List, from, to int64) int64 {
 	m := t.p.m
-	end, err := remote.View{Cache: m.cfg.Bucket.Cache, Folder: t.Folder(), List: list}.Present(from, to)
-	if _, coming := errors.AsType[*remote.Coming](err); !coming {
+	end, err := objformat.View{Cache: m.cfg.Bucket.Cache, Folder: t.Folder(), List: list}.Present(from, to)
+	if _, coming := errors.AsType[*objformat.Coming](err); !coming {
 		t.missed.CompareAndSwap(false, err != nil)
 	} else if !t.probing.Swap(true) {
 		m.cfg.Clock.AfterFunc(probePause, func() {
@@ -232,13 +232,13 @@ func (t *Tier) present(list *remote.List, from, to int64) int64 {
 // Missed reports, once for each try, that a fetch or the removal of files has missed an object.
 func (t *Tier) Missed() bool { return t.missed.Swap(false) }
 
-// FinalStart returns the local start, once the applied list is remote.Closing and of a version or
+// FinalStart returns the local start, once the applied list is objformat.Closing and of a version or
 // later. Only the log start can move it further.
 func (t *Tier) FinalStart(version int64) (start int64, ok bool) {
 	t.offloading.Lock()
 	defer t.offloading.Unlock()
 	l := t.List()
-	return t.LocalStart(), l.Mode == remote.Closing && l.Version >= version && !t.p.stager.Busy()
+	return t.LocalStart(), l.Mode == objformat.Closing && l.Version >= version && !t.p.stager.Busy()
 }
 
 // withTier adds the state's tierState to the result of an encoder, unless it is zero.
@@ -259,7 +259,7 @@ func (s *state) decodeTier(b []byte) (rest []byte, version byte, err error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	if s.tier.list, tail, err = remote.DecodeList(tail); err != nil {
+	if s.tier.list, tail, err = objformat.DecodeList(tail); err != nil {
 		return nil, 0, fmt.Errorf("%w: %w", errState, err)
 	}
 	s.tier.imported = len(tail) > 0

@@ -6,20 +6,20 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/chronik-go/chronik/internal/bucket"
-	"github.com/chronik-go/chronik/internal/remote"
-	"github.com/chronik-go/chronik/internal/segment"
-	"github.com/chronik-go/chronik/internal/segment/manifest"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/storage/objstore"
+	"github.com/chronik-go/chronik/internal/storage/segment"
+	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
 )
 
 var errNoBucket = errors.New("these records are in the bucket, and this node was started without --remote-url")
 
-func (t *Tier) view() (remote.View, error) {
+func (t *Tier) view() (objformat.View, error) {
 	b := t.p.m.cfg.Bucket
 	if b == nil {
-		return remote.View{}, errNoBucket
+		return objformat.View{}, errNoBucket
 	}
-	return remote.View{Cache: b.Cache, Folder: t.Folder(), List: t.List()}, nil
+	return objformat.View{Cache: b.Cache, Folder: t.Folder(), List: t.List()}, nil
 }
 
 // lacks reports whether a read of the local files has failed at an offset that is in the log.
@@ -41,7 +41,7 @@ func (t *Tier) fetch(req FetchRequest, res FetchResult, end int64) (FetchResult,
 	got, err := v.Read(req.Offset, req.MaxBytes, req.Exact)
 	switch {
 	case err != nil:
-		t.missed.CompareAndSwap(false, errors.Is(err, bucket.ErrMissing))
+		t.missed.CompareAndSwap(false, errors.Is(err, objstore.ErrMissing))
 		return res, fmt.Errorf("%w: %w", ErrStorage, err)
 	case len(got.Bytes) == 0 && got.Next > req.Offset: // The list ends in a gap.
 		req.Offset, req.LastFetchedEpoch = got.Next, -1
@@ -68,11 +68,11 @@ func (t *Tier) findTime(ctx context.Context, timestamp int64, committed bool) (o
 		return -1, -1, -1, fmt.Errorf("%w: %w", ErrStorage, err)
 	}
 	older := *v.List // A recent record is found while the store is away.
-	older.Objects = slices.DeleteFunc(slices.Clone(older.Objects), func(o remote.Object) bool {
+	older.Objects = slices.DeleteFunc(slices.Clone(older.Objects), func(o objformat.Object) bool {
 		return o.From >= local || timestamp == TimestampMax && o.Newest < ts
 	})
 	v.List = &older
-	var found remote.Found
+	var found objformat.Found
 	if timestamp == TimestampMax {
 		found, err = v.Waiting(ctx).Newest(start)
 	} else {

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/segment/compact"
+	"github.com/chronik-go/chronik/internal/storage/segment/compact"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // deleteKey writes a record, its tombstone and enough to seal their segments, on all replicas.

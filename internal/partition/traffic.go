@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // maxCountedTopics is how many topics of a node have counters of their own. Clients choose how many

@@ -3,9 +3,9 @@ package partition
 import (
 	"fmt"
 
-	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition/producers"
-	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // Transactions in a partition.

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/multiraft"
-	"github.com/chronik-go/chronik/internal/segment"
-	"github.com/chronik-go/chronik/internal/segment/manifest"
-	"github.com/chronik-go/chronik/internal/segment/upgrade"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/storage/segment"
+	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
+	"github.com/chronik-go/chronik/internal/storage/segment/upgrade"
 )
 
 // upgradeFiles returns the manifest for a checkpoint of an earlier release, which has none. An

@@ -15,12 +15,12 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/partition/store"
-	"github.com/chronik-go/chronik/internal/segment/manifest"
-	"github.com/chronik-go/chronik/internal/segment/upgrade"
-	"github.com/chronik-go/chronik/internal/vfs"
-	"github.com/chronik-go/chronik/internal/wal"
+	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
+	"github.com/chronik-go/chronik/internal/storage/segment/upgrade"
+	"github.com/chronik-go/chronik/internal/storage/wal"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // testdata/disks-COMMIT.zst has the disks of a release's servers that were killed, or lost power,

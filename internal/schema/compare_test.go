@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 func parsedAs(t *testing.T, of Type, text string, imports ...Import) *Schema {

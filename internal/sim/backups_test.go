@@ -10,20 +10,20 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	nodepkg "github.com/chronik-go/chronik/internal/node"
-	"github.com/chronik-go/chronik/internal/remote"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
 func TestAnHeirDoesNotCompleteTheBackupOfALostCluster(t *testing.T) {
 	s := newTiered(t, 1, []int32{1})
 	s.write(5)
-	s.must(s.execute(remote.Command{Create: "monday"}))
+	s.must(s.execute(objformat.Command{Create: "monday"}))
 	s.says("State:done")
 	s.write(5)
-	s.must(remote.Put(t.Context(), s.store, remote.Backup{Name: "tuesday", Began: s.w.Clock.Now()}.Key(remote.Begun), nil))
+	s.must(objformat.Put(t.Context(), s.store, objformat.Backup{Name: "tuesday", Began: s.w.Clock.Now()}.Key(objformat.Begun), nil))
 
 	c := s.heir("monday")
 	c.Run(20*time.Second, nil)
-	if all, err := remote.DescribeBackups(t.Context(), c.Config.Store); len(all) != 2 || all[0].State != remote.Done || all[1].State != remote.Failed {
+	if all, err := objformat.DescribeBackups(t.Context(), c.Config.Store); len(all) != 2 || all[0].State != objformat.Done || all[1].State != objformat.Failed {
 		t.Errorf("%+v (%v)", all, err)
 	}
 }
@@ -31,12 +31,12 @@ func TestAnHeirDoesNotCompleteTheBackupOfALostCluster(t *testing.T) {
 func TestABackupFromAClockThatWasAheadDisplacesNoLaterOne(t *testing.T) {
 	s := newTiered(t, 1, []int32{1})
 	s.write(5)
-	ahead := remote.Backup{Name: "scheduled-ahead", Began: s.w.Clock.Now().Add(24 * time.Hour)}
-	s.must(remote.Put(t.Context(), s.store, ahead.Key(remote.Begun), nil))
+	ahead := objformat.Backup{Name: "scheduled-ahead", Began: s.w.Clock.Now().Add(24 * time.Hour)}
+	s.must(objformat.Put(t.Context(), s.store, ahead.Key(objformat.Begun), nil))
 	s.says("State:done")
 	s.must(s.alter(kmsg.ConfigResourceTypeBroker, config.BackupInterval, "60000", config.BackupKeep, "1"))
 	s.must(s.Run(20 * time.Second))
-	if all := s.status().Backups; all[0].State != remote.Done || s.w.Clock.Now().Sub(all[0].Began) < 10*time.Second {
+	if all := s.status().Backups; all[0].State != objformat.Done || s.w.Clock.Now().Sub(all[0].Began) < 10*time.Second {
 		t.Errorf("%+v", all)
 	}
 }
@@ -54,10 +54,10 @@ func TestADeletedTopicIsNotHiddenByALaterOneOfItsName(t *testing.T) {
 	remove()
 	s.must(s.Topic("t", 1, 1, ""))
 	remove()
-	if err := s.execute(remote.Command{Restore: "t"}); !strings.Contains(fmt.Sprint(err), id) {
+	if err := s.execute(objformat.Command{Restore: "t"}); !strings.Contains(fmt.Sprint(err), id) {
 		t.Fatalf("a name of two topics: %v", err)
 	}
-	s.must(s.execute(remote.Command{Restore: id, As: "t"}))
+	s.must(s.execute(objformat.Command{Restore: id, As: "t"}))
 	s.must(s.Run(3 * time.Second))
 	s.readsFrom(0)
 }
@@ -65,9 +65,9 @@ func TestADeletedTopicIsNotHiddenByALaterOneOfItsName(t *testing.T) {
 func TestMetadataThatAreDeletedByHandAreSavedAgain(t *testing.T) {
 	s := newTiered(t, 1, []int32{1})
 	s.upload(5)
-	s.lose(s.keys(remote.Images)...)
+	s.lose(s.keys(objformat.Images)...)
 	s.must(s.Run(10 * time.Second))
-	if m, err := remote.ManifestOf(t.Context(), s.store, remote.Newest); len(m.Topics) == 0 {
+	if m, err := objformat.ManifestOf(t.Context(), s.store, objformat.Newest); len(m.Topics) == 0 {
 		t.Errorf("no topics to restore (%v)", err)
 	}
 }
@@ -76,12 +76,12 @@ func TestARestoreThatCannotGiveWhatWasAskedForIsRefused(t *testing.T) {
 	s := newTiered(t, 1, []int32{1})
 	s.must(s.Topic("plain", 1, 1, ""))
 	s.upload(5)
-	for want, o := range map[string]remote.Command{
+	for want, o := range map[string]objformat.Command{
 		"has no records":         {Restore: "plain"},
 		"can't become compacted": {Restore: "t", Configs: map[string]string{"cleanup.policy": "compact"}},
 		"stays tiered":           {Restore: "t", Configs: map[string]string{config.RemoteEnable: "false"}},
 	} {
-		o.From, o.As = remote.Newest, "u"
+		o.From, o.As = objformat.Newest, "u"
 		if err := s.execute(o); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%+v: %v", o, err)
 		}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/partition"
-	"github.com/chronik-go/chronik/internal/remote"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
 func (s tiered) lose(keys ...string) {
@@ -28,15 +28,15 @@ func (s tiered) trim(before int64) {
 // backUp makes the cluster's first backup.
 func (s tiered) backUp(name string) {
 	s.t.Helper()
-	s.must(s.execute(remote.Command{Create: name}))
+	s.must(s.execute(objformat.Command{Create: name}))
 	s.says("State:done")
 }
 
 // loseSecondObject returns the entry of the object that it has deleted.
-func (s tiered) loseSecondObject() remote.Object {
-	key := s.keys(remote.Records)[1]
+func (s tiered) loseSecondObject() objformat.Object {
+	key := s.keys(objformat.Records)[1]
 	s.lose(key)
-	o, _ := remote.ParseName(key[strings.Index(key, remote.Records):])
+	o, _ := objformat.ParseName(key[strings.Index(key, objformat.Records):])
 	return o
 }
 
@@ -56,7 +56,7 @@ func TestAFileOutlivesAnObjectThatWasDeletedUnnoticed(t *testing.T) {
 	s := newTiered(t, 3, []int32{1, 2, 3})
 	s.upload(30)
 	s.must(s.Run(3 * time.Second))
-	s.lose(s.keys(remote.Records)[1])
+	s.lose(s.keys(objformat.Records)[1])
 	s.must(s.set("local.retention.bytes", "0"))
 	s.must(s.Run(5 * time.Second))
 	s.readsFrom(0)
@@ -95,9 +95,9 @@ func TestALostBucketCostsOnlyWhatTheLeaderLacks(t *testing.T) {
 func TestALostPageIsWrittenAgain(t *testing.T) {
 	s := newTiered(t, 1, []int32{1}, "local.retention.bytes", "30000")
 	s.upload(80)
-	pages := s.keys(remote.Pages)
+	pages := s.keys(objformat.Pages)
 	s.lose(pages[len(pages)-1])
-	s.must(s.execute(remote.Command{Create: "b"}))
+	s.must(s.execute(objformat.Command{Create: "b"}))
 	s.says("State:done")
 	s.must(s.set("local.retention.bytes", "0"))
 	s.must(s.Run(5 * time.Second))
@@ -125,10 +125,10 @@ func TestARestoreServesTheRecordsAroundAMissingObject(t *testing.T) {
 	s.upload(30)
 	s.backUp("b")
 	s.ask(&kmsg.DeleteTopicsRequest{TimeoutMillis: 1000, TopicNames: []string{"t"}}, 4)
-	key := s.keys(remote.Records)[1]
+	key := s.keys(objformat.Records)[1]
 	data := s.store.Objects[key]
 	o := s.loseSecondObject()
-	s.must(s.execute(remote.Command{Restore: "t", From: "b"}))
+	s.must(s.execute(objformat.Command{Restore: "t", From: "b"}))
 	s.must(s.Run(3 * time.Second))
 	s.says(fmt.Sprintf("--before %d ", o.To))
 	first, _ := s.fetch(0)
@@ -141,7 +141,7 @@ func TestARestoreServesTheRecordsAroundAMissingObject(t *testing.T) {
 	s.must(s.Run(10 * time.Second))
 	s.says("restore it again")
 	s.ask(&kmsg.DeleteTopicsRequest{TimeoutMillis: 1000, TopicNames: []string{"t"}}, 4)
-	s.must(s.execute(remote.Command{Restore: "t", From: "b"}))
+	s.must(s.execute(objformat.Command{Restore: "t", From: "b"}))
 	s.must(s.Run(3 * time.Second))
 	s.readsFrom(0)
 }
@@ -150,13 +150,13 @@ func TestABackupKeepsItsObjectsWithoutItsPin(t *testing.T) {
 	s := newTiered(t, 1, []int32{1})
 	s.upload(10)
 	s.backUp("b")
-	had := s.keys(remote.Records)
-	s.lose(s.keys(remote.Pins)...)
+	had := s.keys(objformat.Records)
+	s.lose(s.keys(objformat.Pins)...)
 	s.trim(10)
 	s.says("backup b has lost its object")
-	if s.must(s.Run(10 * time.Second)); !slices.Equal(had, s.keys(remote.Records)) {
-		t.Errorf("the bucket had %v, and has %v", had, s.keys(remote.Records))
+	if s.must(s.Run(10 * time.Second)); !slices.Equal(had, s.keys(objformat.Records)) {
+		t.Errorf("the bucket had %v, and has %v", had, s.keys(objformat.Records))
 	}
-	s.must(s.execute(remote.Command{Delete: "b"}))
-	s.empties(remote.Records)
+	s.must(s.execute(objformat.Command{Delete: "b"}))
+	s.empties(objformat.Records)
 }

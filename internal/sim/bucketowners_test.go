@@ -8,10 +8,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/remote"
 	"github.com/chronik-go/chronik/internal/sim/engine"
-	"github.com/chronik-go/chronik/internal/vfs"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
 // heir starts a node that takes a copy of the bucket over, and restores a backup.
@@ -32,7 +32,7 @@ func TestAClusterAndItsCopyDeleteNothing(t *testing.T) {
 	defer twin.StopAll()
 	twin.Nodes[0].FS = s.w.Nodes[0].FS.CrashCloneWith(vfs.KeepUnsynced())
 	s.upload(10) // The copy would take these for garbage,
-	had := s.keys(remote.Records)
+	had := s.keys(objformat.Records)
 	twin.Nodes[0].Boot(-1, vfs.KeepUnsynced())
 	both := func(d time.Duration) {
 		for range d / (200 * ms) {
@@ -43,8 +43,8 @@ func TestAClusterAndItsCopyDeleteNothing(t *testing.T) {
 	both(5 * time.Second)
 	s.trim(10) // and the original the copy's.
 	both(90 * time.Second)
-	if !slices.Equal(had, s.keys(remote.Records)) {
-		t.Fatalf("the bucket had %v, and has %v", had, s.keys(remote.Records))
+	if !slices.Equal(had, s.keys(objformat.Records)) {
+		t.Fatalf("the bucket had %v, and has %v", had, s.keys(objformat.Records))
 	}
 	const note = "owner/copied-1"
 	s.says("stop the copy for good, and then delete the object " + note)
@@ -57,7 +57,7 @@ func TestAClusterAndItsCopyDeleteNothing(t *testing.T) {
 	s.says("Problems:[]")
 	s.upload(5)
 	s.readsFrom(10)
-	if saved, err := remote.Get[remote.Saved](t.Context(), s.store, s.keys(remote.Lists)[0]); err != nil || saved.List.End != 25 {
+	if saved, err := objformat.Get[objformat.Saved](t.Context(), s.store, s.keys(objformat.Lists)[0]); err != nil || saved.List.End != 25 {
 		t.Errorf("a restore would get %+v (%v)", saved, err)
 	}
 }
@@ -100,8 +100,8 @@ func TestAnHeirKeepsTheScheduledBackupsThatItFinds(t *testing.T) {
 	source := s.status().Backups[0]
 	c := s.heir(source.Name)
 	c.Run(35*time.Second, nil)
-	all, err := remote.DescribeBackups(t.Context(), c.Config.Store)
-	if len(all) != 2 || !slices.ContainsFunc(all, func(b remote.Backup) bool { return b.ID() == source.ID() && strings.Contains(b.Note, "take-over") }) {
+	all, err := objformat.DescribeBackups(t.Context(), c.Config.Store)
+	if len(all) != 2 || !slices.ContainsFunc(all, func(b objformat.Backup) bool { return b.ID() == source.ID() && strings.Contains(b.Note, "take-over") }) {
 		t.Errorf("%+v (%v)", all, err)
 	}
 }
@@ -111,7 +111,7 @@ func TestAnHeirKeepsWhatIsNewerThanItsBackupForAWhile(t *testing.T) {
 	s.upload(5)
 	s.backUp("old")
 	s.upload(10)
-	newer, c := slices.Max(s.keys(remote.Records)), s.heir("old")
+	newer, c := slices.Max(s.keys(objformat.Records)), s.heir("old")
 	gone := func() bool { return c.Config.Store.Objects[newer] == nil }
 	if early, late := c.Run(50*time.Second, gone), c.Run(time.Minute, gone); early || !late {
 		t.Errorf("gone before its time: %v; after it: %v", early, late)

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/chronik-go/chronik/internal/probe"
+	"github.com/chronik-go/chronik/internal/base/probe"
 	"github.com/chronik-go/chronik/internal/sim/engine"
 	"github.com/chronik-go/chronik/internal/sim/faults"
 )

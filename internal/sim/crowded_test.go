@@ -4,8 +4,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // crowded is a cluster of three nodes, each with memory for two replicas.

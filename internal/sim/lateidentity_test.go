@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/sim/clients"
 	"github.com/chronik-go/chronik/internal/sim/engine"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // Behind one address, a request for a producer id can reach the coordinator after its client has

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/partition/store"
 )
 

@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/controller"
 	"github.com/chronik-go/chronik/internal/partition"
-	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/remote"
 	"github.com/chronik-go/chronik/internal/sim/engine"
 	"github.com/chronik-go/chronik/internal/sim/source"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 func TestABackupDoesNotWaitForATransactionOfALostSource(t *testing.T) {
@@ -37,14 +37,14 @@ func TestABackupDoesNotWaitForATransactionOfALostSource(t *testing.T) {
 
 // restoreCopy backs the topic "t" up, and restores it as "u".
 func (l *linked) restoreCopy() {
-	l.until(func() error { return l.Execute(remote.Command{Create: "b"}) })
+	l.until(func() error { return l.Execute(objformat.Command{Create: "b"}) })
 	l.until(func() error {
-		if all, _, _ := remote.ListBackups(context.Background(), l.w.Config.Store); len(all) != 1 || all[0].State != remote.Done {
+		if all, _, _ := objformat.ListBackups(context.Background(), l.w.Config.Store); len(all) != 1 || all[0].State != objformat.Done {
 			return fmt.Errorf("the backups are %+v", all)
 		}
 		return nil
 	})
-	l.until(func() error { return l.Execute(remote.Command{Restore: "t", From: "b", As: "u"}) })
+	l.until(func() error { return l.Execute(objformat.Command{Restore: "t", From: "b", As: "u"}) })
 }
 
 func TestARestoredTieredMirrorHidesItsFillers(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/sim/source"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // A batch's CRC does not cover its base offset.

@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/auth"
-	"github.com/chronik-go/chronik/internal/metadata"
-	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/sim/engine"
 	"github.com/chronik-go/chronik/internal/sim/source"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 func TestMirrorsEqualTheirSourceUnderFaults(t *testing.T) {

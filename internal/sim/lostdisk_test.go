@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/sim/checks"
-	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // lostDisks is a cluster with one record in topic t.

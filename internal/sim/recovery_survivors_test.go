@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/sim/clients"
-	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // The node that is asked can't reach the only replica, which works and which all others can reach.

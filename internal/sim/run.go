@@ -4,10 +4,10 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/probe"
+	"github.com/chronik-go/chronik/internal/base/probe"
+	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/sim/checks"
 	"github.com/chronik-go/chronik/internal/sim/engine"
-	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // minAcked is the least number of acknowledged batches. A run with fewer shows nothing.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/sim"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // TestScenarios plays testdata/*.txt. Each file is the life of a cluster, to be read from the top:

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/partition"
-	"github.com/chronik-go/chronik/internal/segment"
-	"github.com/chronik-go/chronik/internal/segment/seal"
 	"github.com/chronik-go/chronik/internal/sim/clients"
 	"github.com/chronik-go/chronik/internal/sim/engine"
-	"github.com/chronik-go/chronik/internal/wal"
+	"github.com/chronik-go/chronik/internal/storage/segment"
+	"github.com/chronik-go/chronik/internal/storage/segment/seal"
+	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
 // settings are the configuration of a run, which the seed decides, so that the same operations are

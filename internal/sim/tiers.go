@@ -9,19 +9,19 @@ import (
 	"slices"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/bucket"
+	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord"
-	"github.com/chronik-go/chronik/internal/multiraft"
 	nodepkg "github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/partition"
-	"github.com/chronik-go/chronik/internal/remote"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/service/tier"
 	"github.com/chronik-go/chronik/internal/sim/checks"
 	"github.com/chronik-go/chronik/internal/sim/clients"
 	"github.com/chronik-go/chronik/internal/sim/engine"
-	"github.com/chronik-go/chronik/internal/tier"
-	"github.com/chronik-go/chronik/internal/transport"
-	"github.com/chronik-go/chronik/internal/vfs"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
 
 // firstTieredSeed is the lowest seed whose cluster may have a bucket. The next tieredSeeds all have
@@ -74,7 +74,7 @@ func newTiers(w *world, r *rand.Rand) *tiers {
 	clients.StartBackups(w.Load, t.Bucket)
 	if s.Trouble = engine.Pick(r, 0, 0.02, 0.1); r.IntN(2) == 0 {
 		away := engine.UpTo(r, w.set.chaos)
-		w.After(away, func() { s.Refusal = engine.Pick(r, bucket.ErrRefused, bucket.ErrBusy) })
+		w.After(away, func() { s.Refusal = engine.Pick(r, objstore.ErrRefused, objstore.ErrBusy) })
 		w.After(engine.Between(r, away+ms, w.set.chaos+2*ms), func() { s.Refusal = nil })
 	}
 	w.After(engine.Between(r, w.set.chaos/2, 2*w.set.chaos), func() { t.wiped = maps.Clone(s.Objects) })
@@ -93,8 +93,8 @@ func newTiers(w *world, r *rand.Rand) *tiers {
 func (t *tiers) settle() {
 	w, left := t.w, "nothing"
 	for end := w.Clock.Now().Add(2 * time.Minute); left != "" && w.Failed == nil && !w.AnyRuined(); w.Run(time.Second, nil) {
-		backups, _, _ := remote.ListBackups(context.Background(), w.Config.Store)
-		if i := slices.IndexFunc(backups, func(b remote.Backup) bool { return b.State != remote.Done }); i >= 0 {
+		backups, _, _ := objformat.ListBackups(context.Background(), w.Config.Store)
+		if i := slices.IndexFunc(backups, func(b objformat.Backup) bool { return b.State != objformat.Done }); i >= 0 {
 			left = fmt.Sprint(backups[i])
 		} else {
 			left = t.Garbage()
@@ -114,9 +114,9 @@ func (t *tiers) restore(o Options) {
 		t.wiped = w.Config.Store.Objects
 	}
 	old, names := engine.NewStore(r, t.wiped), []string{}
-	backups, _, _ := remote.ListBackups(context.Background(), old)
-	for _, b := range append(backups, remote.Backup{Name: remote.Newest}) {
-		if _, err := remote.ManifestOf(context.Background(), old, b.Name); err == nil {
+	backups, _, _ := objformat.ListBackups(context.Background(), old)
+	for _, b := range append(backups, objformat.Backup{Name: objformat.Newest}) {
+		if _, err := objformat.ManifestOf(context.Background(), old, b.Name); err == nil {
 			names = append(names, b.Name)
 		}
 	}

@@ -16,21 +16,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/bucket"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/controller"
-	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/metadata"
 	nodepkg "github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/share"
-	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/remote"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/service/tier"
 	"github.com/chronik-go/chronik/internal/sim/clients"
 	"github.com/chronik-go/chronik/internal/sim/engine"
-	"github.com/chronik-go/chronik/internal/tier"
-	"github.com/chronik-go/chronik/internal/transport"
-	"github.com/chronik-go/chronik/internal/vfs"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/storage/objstore"
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // CHRONIK_TIERED_SEEDS=FROM:COUNT runs other seeds, counted from the first with a bucket.
@@ -173,9 +173,9 @@ func (s tiered) alter(kind kmsg.ConfigResourceType, pairs ...string) error {
 
 func (s tiered) set(pairs ...string) error { return s.alter(kmsg.ConfigResourceTypeTopic, pairs...) }
 
-func (s tiered) status() (st remote.Status) {
+func (s tiered) status() (st objformat.Status) {
 	req := kmsg.NewPtrDescribeClusterRequest()
-	req.UnknownTags.Set(remote.Tag, nil)
+	req.UnknownTags.Set(objformat.Tag, nil)
 	s.ask(req, 1).(*kmsg.DescribeClusterResponse).UnknownTags.Each(func(_ uint32, text []byte) { s.must(json.Unmarshal(text, &st)) })
 	return st
 }
@@ -190,7 +190,7 @@ func (s tiered) says(text string) {
 	s.t.Fatalf("the status lacks %q: %+v", text, s.status())
 }
 
-func (s tiered) execute(o remote.Command) (err error) {
+func (s tiered) execute(o objformat.Command) (err error) {
 	s.asClient(func(c *clients.Client) { err = c.Execute(o) })
 	return err
 }
@@ -240,7 +240,7 @@ func TestANewReplicaServesWhatOnlyTheBucketHas(t *testing.T) {
 func TestWhileTheStoreThrottlesNothingIsLostAndLocalReadsGoOn(t *testing.T) {
 	s := newTiered(t, 1, []int32{1}, "local.retention.bytes", "0")
 	s.upload(20)
-	s.store.Refusal = bucket.ErrBusy
+	s.store.Refusal = objstore.ErrBusy
 	s.write(20)
 	s.must(s.Run(long.Or(time.Minute, time.Hour)))
 	if _, err := s.fetch(0); err != kerr.KafkaStorageError {
@@ -260,24 +260,24 @@ func TestWhileTheStoreThrottlesNothingIsLostAndLocalReadsGoOn(t *testing.T) {
 func TestObjectsThatAreDeletedByHand(t *testing.T) {
 	s := newTiered(t, 1, []int32{1})
 	s.upload(30)
-	key := s.keys(remote.Records)[0]
+	key := s.keys(objformat.Records)[0]
 	s.must(s.store.Delete(t.Context(), key))
 	s.await("a second upload", func() bool { return s.store.Objects[key] != nil })
 
 	s.must(s.set("local.retention.bytes", "0"))
 	s.upload(1)
 	s.must(s.store.Delete(t.Context(), key))
-	lost, _ := remote.ParseName(key[strings.Index(key, remote.Records):])
+	lost, _ := objformat.ParseName(key[strings.Index(key, objformat.Records):])
 	if _, err := s.fetch(0); err != kerr.KafkaStorageError {
 		t.Errorf("a lost record: %v", err)
 	}
 	s.readsFrom(lost.To)
 	s.says(fmt.Sprintf("chronik topic trim t --partition 0 --before %d ", lost.To))
-	s.must(s.execute(remote.Command{Create: "b"}))
+	s.must(s.execute(objformat.Command{Create: "b"}))
 	s.says("State:failed")
 	s.trim(lost.To)
 	s.says("Problems:[]")
-	s.must(s.execute(remote.Command{Create: "b"}))
+	s.must(s.execute(objformat.Command{Create: "b"}))
 	s.says("State:done")
 }
 
@@ -302,7 +302,7 @@ func TestABackupOutlivesRetentionAndItsTopic(t *testing.T) {
 	s := newTiered(t, 1, []int32{1}, "local.retention.bytes", "0")
 	s.must(s.Topic("other", 1, 1, ""))
 	s.upload(40)
-	s.must(s.execute(remote.Command{Create: "b"}))
+	s.must(s.execute(objformat.Command{Create: "b"}))
 	s.says("State:done")
 	s.must(s.set("retention.ms", "1"))
 	s.says("InBucket:0")
@@ -310,19 +310,19 @@ func TestABackupOutlivesRetentionAndItsTopic(t *testing.T) {
 	remove := func() { s.ask(&kmsg.DeleteTopicsRequest{TimeoutMillis: 1000, TopicNames: []string{"t"}}, 4) }
 	remove()
 	s.must(s.Run(90 * time.Second))
-	if s.execute(remote.Command{Restore: "t"}) == nil {
+	if s.execute(objformat.Command{Restore: "t"}) == nil {
 		t.Fatal("a topic is restored after its time")
 	}
 	for _, from := range []string{"b", ""} {
-		s.must(s.execute(remote.Command{Restore: "t", From: from}))
+		s.must(s.execute(objformat.Command{Restore: "t", From: from}))
 		s.must(s.Run(3 * time.Second))
 		s.upload(5)
 		s.readsFrom(0)
 		remove()
 		s.must(s.Run(3 * time.Second))
 	}
-	s.must(s.execute(remote.Command{Delete: "b"}))
-	for _, part := range []string{remote.Topics, remote.Backups, remote.DeletedTopics} {
+	s.must(s.execute(objformat.Command{Delete: "b"}))
+	for _, part := range []string{objformat.Topics, objformat.Backups, objformat.DeletedTopics} {
 		s.empties(part)
 	}
 }
@@ -340,7 +340,7 @@ func TestTurningTheTiersOffKeepsWhatAllReplicasHave(t *testing.T) {
 	s.must(s.Run(5 * time.Second))
 	s.lists(partition.TimestampLatestTiered, 39)
 	s.must(s.set(config.RemoteEnable, "false", "remote.log.delete.on.disable", "true"))
-	s.empties(remote.Records)
+	s.empties(objformat.Records)
 	for node := range int32(3) {
 		s.lead(node+1, "t")
 		_, p := s.leader()
@@ -361,16 +361,16 @@ func TestUploadsKeepTheirLag(t *testing.T) {
 func TestScheduledBackupsComeAndGo(t *testing.T) {
 	s := newTiered(t, 3, []int32{1, 2, 3})
 	s.upload(5)
-	s.must(s.execute(remote.Command{Create: "mine"}))
+	s.must(s.execute(objformat.Command{Create: "mine"}))
 	s.must(s.alter(kmsg.ConfigResourceTypeBroker, config.BackupInterval, "10000", config.BackupKeep, "2"))
 	s.must(s.Run(45 * time.Second))
-	if all := s.status().Backups; len(all) != 3 || all[0].Name != "mine" || all[2].State != remote.Done || s.w.Clock.Now().Sub(all[1].Began) > 20*time.Second {
+	if all := s.status().Backups; len(all) != 3 || all[0].Name != "mine" || all[2].State != objformat.Done || s.w.Clock.Now().Sub(all[1].Began) > 20*time.Second {
 		t.Errorf("%+v", all)
 	}
 }
 
 func (s tiered) claim(epoch int64, cluster string) {
-	s.must(s.store.Put(s.t.Context(), remote.Owner{Epoch: epoch, Cluster: cluster}.Key(), nil))
+	s.must(s.store.Put(s.t.Context(), objformat.Owner{Epoch: epoch, Cluster: cluster}.Key(), nil))
 }
 
 // The first fetch gives up before the store answers.
@@ -395,7 +395,7 @@ func TestADownloadOutlivesItsFetch(t *testing.T) {
 func TestDeadLettersDoNotTakeADownloadForAFailure(t *testing.T) {
 	long.Test(t)
 	r := Run(Options{Seed: firstTieredSeed + 311, Trace: func(line string) {
-		if strings.Contains(line, "dead letters") && strings.Contains(line, new(remote.Coming).Error()) {
+		if strings.Contains(line, "dead letters") && strings.Contains(line, new(objformat.Coming).Error()) {
 			t.Error(line)
 		}
 	}})
@@ -423,14 +423,14 @@ func TestARestoreEndsTheTransactionsWhoseMarkersWereNotSaved(t *testing.T) {
 	}
 	begin(1)
 	begin(2)
-	s.must(s.execute(remote.Command{Create: "b"}))
+	s.must(s.execute(objformat.Command{Create: "b"}))
 	s.says("the transaction of producer 1 is open")
 	begin(3)
 	for _, e := range []partition.Ending{{ProducerID: 1, Number: 1}, {ProducerID: 2, Number: 1, Commit: true}} {
 		do(func() { p.EndTransaction(0, e, func(_ int64, err error) { s.must(err) }) })
 	}
 	s.says("State:done")
-	s.must(s.execute(remote.Command{Restore: "t", From: "b", As: "u"}))
+	s.must(s.execute(objformat.Command{Restore: "t", From: "b", As: "u"}))
 	s.must(s.Run(3 * time.Second))
 	got, err := s.replica(s.w.Nodes[0], "u").Fetch(partition.FetchRequest{MaxBytes: 1 << 20, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Committed: true})
 	if err != nil || got.LastStable != 4 || len(got.Aborted) != 1 || got.Aborted[0].ProducerID != 1 {
@@ -454,7 +454,7 @@ func TestAClusterLeavesABucketAloneThatIsNotItsOwn(t *testing.T) {
 			s.write(10)
 			s.must(s.Run(time.Minute))
 			s.lists(partition.TimestampEarliestLocal, 0)
-			if s.execute(remote.Command{Create: "b"}) == nil || !slices.Equal(before, s.keys("")) {
+			if s.execute(objformat.Command{Create: "b"}) == nil || !slices.Equal(before, s.keys("")) {
 				t.Errorf("the bucket had %v, and has %v", before, s.keys(""))
 			}
 		})
@@ -468,7 +468,7 @@ func TestTheObjectsOfALostHistoryStayForAWhile(t *testing.T) {
 	n := s.w.Nodes[0]
 	old := n.FS.CrashCloneWith(vfs.KeepUnsynced())
 	s.upload(20)
-	lost := slices.Max(s.keys(remote.Records))
+	lost := slices.Max(s.keys(objformat.Records))
 	s.Kill(1)
 	n.FS, *s.end, s.w.Rules.Forgets = old, 10, true
 	s.must(s.Start(1))
@@ -480,7 +480,7 @@ func TestTheObjectsOfALostHistoryStayForAWhile(t *testing.T) {
 	}
 	s.empties(lost)
 	s.readsFrom(0)
-	if saved, err := remote.Get[remote.Saved](t.Context(), s.store, s.keys(remote.Lists)[0]); err != nil || saved.List.End != 15 {
+	if saved, err := objformat.Get[objformat.Saved](t.Context(), s.store, s.keys(objformat.Lists)[0]); err != nil || saved.List.End != 15 {
 		t.Errorf("a restore would get %+v (%v)", saved, err)
 	}
 }
@@ -516,7 +516,7 @@ func TestNoDeletedValueComesBackFromTheBucket(t *testing.T) {
 	}
 	s.must(s.set("remote.log.copy.disable", "false"))
 	put("last=1")
-	s.must(s.execute(remote.Command{Restore: "t", From: remote.Newest, As: "u"}))
+	s.must(s.execute(objformat.Command{Restore: "t", From: objformat.Newest, As: "u"}))
 	s.must(s.Run(3 * time.Second))
 	if got, err := s.Read(1, "u", "filler"); got != "1:kept=1 9:last=1" || s.replica(s.w.Nodes[0], "u").Leading() <= metadata.RecoveryGap {
 		t.Errorf("%s (%v)", got, err)
@@ -526,7 +526,7 @@ func TestNoDeletedValueComesBackFromTheBucket(t *testing.T) {
 func TestTheOnlyReplicaOfARestoredPartitionCanBeGivenUp(t *testing.T) {
 	s := newTiered(t, 3, []int32{1})
 	s.upload(5)
-	s.must(s.execute(remote.Command{Restore: "t", From: remote.Newest, As: "u"}))
+	s.must(s.execute(objformat.Command{Restore: "t", From: objformat.Newest, As: "u"}))
 	lost, term, err := s.Leader("u")
 	s.must(cmp.Or(err, s.Run(3*time.Second)))
 	s.Kill(lost)
@@ -558,7 +558,7 @@ func TestARestoredClusterHasItsShareGroupsAndNewNumbers(t *testing.T) {
 	})
 	s.must(s.Run(30 * time.Second)) // until the list is saved for the next sweep
 
-	c := s.heir(remote.Newest)
+	c := s.heir(objformat.Newest)
 	if !c.Run(time.Minute, func() bool { return restoredLeaders(c) != nil }) {
 		t.Fatal(c.Failed, c.Describe())
 	}
@@ -588,7 +588,7 @@ func TestTheBucketWaitsForOlderNodesAndKeepsThemOut(t *testing.T) {
 	}
 	s.must(s.Topic("t", 1, 3, ""))
 	s.says("older release")
-	if err := s.set(config.RemoteEnable, "true"); err != kerr.UnsupportedVersion || s.execute(remote.Command{Create: "b"}) == nil || len(s.keys("")) > 0 {
+	if err := s.set(config.RemoteEnable, "true"); err != kerr.UnsupportedVersion || s.execute(objformat.Command{Create: "b"}) == nil || len(s.keys("")) > 0 {
 		t.Errorf("beside older nodes: %v, and the bucket has %v", err, s.keys(""))
 	}
 	version++

@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/sim/engine"
-	"github.com/chronik-go/chronik/internal/txn"
 )
 
 // transactional is the part of a run's settings that is about transactions.

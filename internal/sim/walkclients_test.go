@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/sim/clients"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // Clients of all kinds write and read numbered records, with the nodes' own addresses and behind a

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/sim/checks"
 	"github.com/chronik-go/chronik/internal/sim/engine"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // marksKnownWithin is how long a connected node must write until all other nodes have a new mark of

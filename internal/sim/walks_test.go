@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/sim/engine"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // A walk is a cluster whose operator does random things, most of which are a bad idea at that

@@ -9,11 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/sim/checks"
 	"github.com/chronik-go/chronik/internal/sim/clients"
-	"github.com/chronik-go/chronik/internal/txn"
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // Each transaction writes to three topics, one of which is deleted and created again at random,

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/freeport"
+	"github.com/chronik-go/chronik/internal/testutil/freeport"
 	"github.com/chronik-go/chronik/test/proxy"
 )
 

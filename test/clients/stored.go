@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // codecRecords is how many records a client sends with each codec.

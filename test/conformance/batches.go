@@ -17,11 +17,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/batchgen"
-	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/storage/batchgen"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// This file tests how a broker handles record batches of every shape (internal/batchgen): whether
+// This file tests how a broker handles record batches of every shape (internal/storage/batchgen): whether
 // it accepts them into topics with several configurations, and how consumers read them.
 
 // batchTopics are the topics, named after their special configuration.

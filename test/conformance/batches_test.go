@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/batchgen"
+	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node"
-	"github.com/chronik-go/chronik/internal/vfs"
+	"github.com/chronik-go/chronik/internal/storage/batchgen"
 )
 
 // batchAllowance is an intended difference between results that begin with the given texts.

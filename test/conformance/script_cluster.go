@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // clusterAPIs tests the APIs that describe brokers, disks, the quorum and coordinators.

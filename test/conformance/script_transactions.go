@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // transactionAPIs tests the requests of transactional producers and of their administrators.

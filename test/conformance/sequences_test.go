@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // What random clients do one after the other must be answered as Kafka answers it, except for the

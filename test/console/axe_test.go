@@ -11,7 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/ops"
+	uiclient "github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // everyPage has the addresses of all pages about a topic and a group, both with that name.
@@ -60,11 +60,11 @@ func TestPagesAreAccessible(t *testing.T) {
 // secure makes a user, an ACL and a quota, so that the pages list some.
 func secure(t *testing.T, cl *kgo.Client) {
 	t.Helper()
-	c := &ops.Cluster{Client: cl, Admin: kadm.NewClient(cl), Timeout: bound, Note: func(string) {}}
+	c := &uiclient.Cluster{Client: cl, Admin: kadm.NewClient(cl), Timeout: bound, Note: func(string) {}}
 	trial, rate := config.AuthorizerTrial, 1e6
 	read := auth.ACL{Resource: auth.Resource{Type: auth.Topic, Name: "orders", Pattern: auth.Literal}, Principal: "User:ann", Host: "*", Operation: auth.Read, Permission: auth.Deny}
 	for _, err := range []error{c.SetPassword(t.Context(), "ann", "correct horse"), c.Configure(t.Context(), "", config.AuthorizerMode, &trial), c.CreateACLs(t.Context(), []auth.ACL{read}),
-		c.SetQuotas(t.Context(), ops.Entity{"user": nil}, map[string]*float64{"producer_byte_rate": &rate})} {
+		c.SetQuotas(t.Context(), uiclient.Entity{"user": nil}, map[string]*float64{"producer_byte_rate": &rate})} {
 		if err != nil {
 			t.Fatal(err)
 		}

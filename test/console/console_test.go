@@ -15,10 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/internal/console"
-	"github.com/chronik-go/chronik/internal/history"
 	"github.com/chronik-go/chronik/internal/node"
+	"github.com/chronik-go/chronik/internal/node/history"
 	"github.com/chronik-go/chronik/internal/node/nodetest"
+	"github.com/chronik-go/chronik/internal/ui/console"
 )
 
 // wanted says whether the tests with a browser shall run.

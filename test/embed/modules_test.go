@@ -14,7 +14,7 @@ func TestProgramsNeedNothingOfTheTests(t *testing.T) {
 		pkg string
 		not []string
 	}{
-		{"github.com/chronik-go/chronik", []string{"testing", "github.com/chronik-go/chronik/internal/freeport"}},
+		{"github.com/chronik-go/chronik", []string{"testing", "github.com/chronik-go/chronik/internal/testutil/freeport"}},
 		{"github.com/chronik-go/chronik/chroniktest", []string{"github.com/twmb/franz-go/pkg/kgo"}},
 	} {
 		out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", c.pkg).Output()

@@ -18,8 +18,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/freeport"
-	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/testutil/freeport"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // Build compiles chronik-server into dir and returns its path. Tests build the server that they

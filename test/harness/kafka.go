@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chronik-go/chronik/internal/freeport"
+	"github.com/chronik-go/chronik/internal/testutil/freeport"
 )
 
 // InModule returns the path of a file of this checkout.

@@ -1,6 +1,6 @@
 package harness
 
-import "github.com/chronik-go/chronik/internal/freeport"
+import "github.com/chronik-go/chronik/internal/testutil/freeport"
 
 // ServeRegistry makes the nodes, which are not started yet, serve the schema registry to users.
 func (c *Cluster) ServeRegistry() error {

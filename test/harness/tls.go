@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/auth/certs"
-	"github.com/chronik-go/chronik/internal/freeport"
+	"github.com/chronik-go/chronik/internal/testutil/freeport"
 )
 
 // TLS has the certificates of a cluster, and the addresses at which clients log in over TLS.

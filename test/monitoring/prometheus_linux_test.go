@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/freeport"
+	"github.com/chronik-go/chronik/internal/testutil/freeport"
 )
 
 // prometheus is a running Prometheus that reads the metrics of all servers every second.

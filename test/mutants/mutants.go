@@ -8,10 +8,10 @@
 //	title: a write is reported as durable before the fsync
 //	area: fsync order
 //	sample: yes
-//	catch: ./internal/wal TestAckedWritesSurviveAnyPowerCut
+//	catch: ./internal/storage/wal TestAckedWritesSurviveAnyPowerCut
 //	catch: ./test/sim TestSimulation CHRONIK_SIM_SEEDS=1-8
 //
-//	file: internal/wal/commit.go
+//	file: internal/storage/wal/commit.go
 //	in: func (l *Log) commit(
 //	  if sync {
 //	- 	return l.syncActive()
@@ -55,7 +55,7 @@ type Mutant struct {
 
 // Catch names tests that must find a mutant.
 type Catch struct {
-	Package string // for example ./internal/wal
+	Package string // for example ./internal/storage/wal
 	Tests   []string
 	Env     []string
 }

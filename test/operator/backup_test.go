@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/chronik-go/chronik/internal/freeport"
-	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/testutil/freeport"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/test/harness"
 )
 

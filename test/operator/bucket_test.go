@@ -15,10 +15,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/chronik-go/chronik/internal/bucket"
-	"github.com/chronik-go/chronik/internal/bucket/buckettest"
-	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/remote"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/storage/objstore"
+	"github.com/chronik-go/chronik/internal/storage/objstore/buckettest"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // buckets returns the manual's URLs, each followed by the one that takes its place: on the server
@@ -140,7 +140,7 @@ func TestTheNewestStateInABucketHasNoGroupAheadOfItsTopic(t *testing.T) {
 	c.must(`chronik topic create kept -c remote.storage.enable=true; chronik topic create plain
 		seq 10 | chronik produce plain; chronik consume plain -g shop -n 5; chronik backup create first --wait
 		seq 11 20 | chronik produce plain; chronik consume plain -g shop -n 15; seq 30 | chronik produce kept`)
-	s, err := bucket.Open(urls[1])
+	s, err := objstore.Open(urls[1])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -195,15 +195,15 @@ func TestAnOrderNamesAStoreThatHangs(t *testing.T) {
 }
 
 // saved reports whether the newest state in a bucket has all records of some topics.
-func (c *cluster) saved(ctx context.Context, s bucket.Store, names ...string) bool {
-	m, _ := remote.ManifestOf(ctx, s, remote.Newest)
+func (c *cluster) saved(ctx context.Context, s objstore.Store, names ...string) bool {
+	m, _ := objformat.ManifestOf(ctx, s, objformat.Newest)
 	ends, _ := kadm.NewClient(c.client).ListEndOffsets(ctx, names...)
 	whole := 0
 	for _, t := range m.Topics {
 		for p, end := range ends[t.Name] {
-			lists := remote.FolderOf(t.ID, p).Key(remote.Lists)
-			version, _ := remote.Highest(ctx, s, lists)
-			if got, _ := remote.Get[remote.Saved](ctx, s, lists+remote.Numbered(version)); got.List.End != end.Offset {
+			lists := objformat.FolderOf(t.ID, p).Key(objformat.Lists)
+			version, _ := objformat.Highest(ctx, s, lists)
+			if got, _ := objformat.Get[objformat.Saved](ctx, s, lists+objformat.Numbered(version)); got.List.End != end.Offset {
 				return false
 			}
 		}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // insist repeats a command until it succeeds, because it may meet an election.

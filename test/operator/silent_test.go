@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/test/harness"
 )
 

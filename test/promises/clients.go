@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/internal/numbered"
+	"github.com/chronik-go/chronik/internal/testutil/numbered"
 )
 
 // door has the addresses by which clients reach the cluster: those of the brokers, or the address

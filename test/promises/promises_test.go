@@ -13,9 +13,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/internal/freeport"
-	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/numbered"
+	"github.com/chronik-go/chronik/internal/testutil/freeport"
+	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/numbered"
 	"github.com/chronik-go/chronik/test/harness"
 	"github.com/chronik-go/chronik/test/proxy"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/numbered"
+	"github.com/chronik-go/chronik/internal/testutil/numbered"
 )
 
 // check is a topic with its clients, from its creation to its deletion. Another topic may have had

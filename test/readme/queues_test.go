@@ -3,7 +3,7 @@ package readme
 import (
 	"testing"
 
-	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // The commands and the worker of the page print what it shows.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // Each complete Go program of the pages runs as it is printed, and prints what the text after it

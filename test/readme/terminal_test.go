@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/freeport"
+	"github.com/chronik-go/chronik/internal/testutil/freeport"
 )
 
 // shim takes the place of the go command. It does what that would do, with binaries that are built

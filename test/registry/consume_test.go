@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/internal/ctl"
+	"github.com/chronik-go/chronik/internal/ui/ctl"
 )
 
 // consumed writes a value to the new topic t, and returns what chronik consume prints.

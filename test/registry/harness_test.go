@@ -14,19 +14,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/leaktest"
 	"github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/node/nodetest"
-	"github.com/chronik-go/chronik/internal/ops"
+	"github.com/chronik-go/chronik/internal/testutil/leaktest"
+	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
-const topic = ops.SchemasTopic
+const topic = client.SchemasTopic
 
 func TestMain(m *testing.M) { leaktest.Main(m) }
 
 // site is a client of one node of a cluster.
 type site struct {
-	*ops.Cluster
+	*client.Cluster
 	t      *testing.T
 	nodes  []*node.Node
 	url    string
@@ -40,7 +40,7 @@ func start(t *testing.T, size int, edit ...func(*config.Node)) site {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(nodes[0].KafkaAddr()), kgo.MetadataMinAge(10*time.Millisecond))
 	s.must(err)
 	t.Cleanup(cl.Close)
-	s.Cluster = &ops.Cluster{Client: cl, Admin: kadm.NewClient(cl), Timeout: time.Minute, Note: func(string) {}}
+	s.Cluster = &client.Cluster{Client: cl, Admin: kadm.NewClient(cl), Timeout: time.Minute, Note: func(string) {}}
 	return s.at(0)
 }
 

@@ -27,7 +27,7 @@ grep -q "^commit: $(git rev-parse HEAD)$" "$temp/version"
 test "$("$program/chronik-server" --version)" = "$(sed -n 's/^chronik //p' "$temp/version")"
 version=$("$program/chronik-server" --version)
 tags=$(git tag --points-at HEAD 'v[0-9]*')
-grep -qxF "$version" <<<"${tags:-$(cat internal/version/next.txt)-dev}"
+grep -qxF "$version" <<<"${tags:-$(cat internal/base/version/next.txt)-dev}"
 grep -q '^github.com/go-jose/go-jose/v4 .*: LICENSE$' "$program/THIRD-PARTY-LICENSES"
 if ldd "$program/chronik" >"$temp/ldd" 2>&1; then cat "$temp/ldd"; exit 1; fi
 

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/chronik-go/chronik/internal/leaktest"
-	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/sim"
+	"github.com/chronik-go/chronik/internal/testutil/leaktest"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // hashesOf tells a child process the seeds whose trace hashes it is to print.

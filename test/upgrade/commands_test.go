@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/freeport"
+	"github.com/chronik-go/chronik/internal/testutil/freeport"
 )
 
 // step is one command of a script, as the previous release documented it.

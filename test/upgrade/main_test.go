@@ -41,7 +41,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // release is a released version of Chronik. Later ones are greater. The tests speak of the one that
@@ -92,7 +92,10 @@ type build struct {
 // format returns the version of the write-ahead log that the release writes.
 func (b *build) format(t *testing.T) string {
 	t.Helper()
-	source, err := os.ReadFile(filepath.Join(b.tree, "internal", "wal", "format.go"))
+	source, err := os.ReadFile(filepath.Join(b.tree, "internal", "storage", "wal", "format.go"))
+	if errors.Is(err, os.ErrNotExist) { // Up to 0.4.0 the package had another place.
+		source, err = os.ReadFile(filepath.Join(b.tree, "internal", "wal", "format.go"))
+	}
 	m := regexp.MustCompile(`formatVersion += (\d+)`).FindSubmatch(source)
 	if m == nil {
 		t.Fatalf("the source of %s names no version of its format (%v)", b.name, err)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/chronik-go/chronik/internal/batchgen"
+	"github.com/chronik-go/chronik/internal/storage/batchgen"
 )
 
 // oddTopics hold the acknowledged ones of batches in all shapes, valid and invalid, that clients

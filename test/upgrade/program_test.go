@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/chronik-go/chronik/internal/freeport"
+	"github.com/chronik-go/chronik/internal/testutil/freeport"
 )
 
 // programSource is a program for all releases, and settingsSource a part of it for those after the

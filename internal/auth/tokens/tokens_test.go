@@ -25,7 +25,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth/tokens"
 	"github.com/chronik-go/chronik/internal/auth/tokens/tokenstest"
-	"github.com/chronik-go/chronik/internal/leaktest"
+	"github.com/chronik-go/chronik/internal/testutil/leaktest"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/freeport"
 	"github.com/chronik-go/chronik/internal/node"
-	"github.com/chronik-go/chronik/internal/vfs"
+	"github.com/chronik-go/chronik/internal/testutil/freeport"
 )
 
 // bound is how long a busy machine may take to start or to stop a node.

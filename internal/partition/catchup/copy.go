@@ -4,10 +4,10 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/chronik-go/chronik/internal/base/probe"
 	"github.com/chronik-go/chronik/internal/partition/store"
-	"github.com/chronik-go/chronik/internal/probe"
-	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
 var probeLed = probe.New("a follower went on by a delta after it had led")

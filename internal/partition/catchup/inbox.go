@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
 // Inbox keeps the chunks that a source sends in one session until a manager's step takes them.

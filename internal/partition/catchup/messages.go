@@ -8,8 +8,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition/store"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
 // ErrMalformed matches messages, and record batches in them, that a replica does not accept from

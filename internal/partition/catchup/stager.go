@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition/store"
-	"github.com/chronik-go/chronik/internal/transport"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // stagedLife is how long a staged generation waits for its snapshot to be installed. After that, a

@@ -3,7 +3,7 @@ package catchup
 import (
 	"time"
 
-	"github.com/chronik-go/chronik/internal/transport"
+	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // inquiryInterval is how often a follower that is held back asks whether it is needed.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/chronik-go/chronik/internal/partition/store"
-	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
 // Damage is a segment with damage, and its offsets [From, To). Its sound blocks stay readable.

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"errors"
 
-	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition/store"
-	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
 // ErrAhead says that a step has read nothing, because the followers have yet to compare the earlier

@@ -1,6 +1,6 @@
 package producers
 
-import "github.com/chronik-go/chronik/internal/record"
+import "github.com/chronik-go/chronik/internal/storage/record"
 
 // keptBatches is how many batches of a producer are remembered. A client has no more in flight.
 const keptBatches = 5

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // plainTable is a model of Table: a map of all producers that have not expired.

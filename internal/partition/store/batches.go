@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // Record batches are walked and checked here before they are appended to segments.

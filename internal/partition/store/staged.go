@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
 // Stage keeps a generation that is complete and durable until Install asks for it.

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/clock"
-	"github.com/chronik-go/chronik/internal/multiraft"
-	"github.com/chronik-go/chronik/internal/segment"
-	"github.com/chronik-go/chronik/internal/vfs"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
 func open(t *testing.T, s *Store, number uint64) *Generation {

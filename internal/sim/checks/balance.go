@@ -3,8 +3,8 @@ package checks
 import (
 	"slices"
 
-	"github.com/chronik-go/chronik/internal/balance"
-	"github.com/chronik-go/chronik/internal/controller"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/placement"
 )
 
 // Balanced returns whether no partition moves, and none would by itself: the balance must come to
@@ -18,5 +18,5 @@ func (w *Model) Balanced() bool {
 		}
 	}
 	s := controller.BalanceState(img, live, controller.Usage{})
-	return !slices.ContainsFunc(s.Partitions, func(p balance.Partition) bool { return p.Changing }) && len(balance.Make(s, 1).Moves) == 0
+	return !slices.ContainsFunc(s.Partitions, func(p placement.Partition) bool { return p.Changing }) && len(placement.Make(s, 1).Moves) == 0
 }

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chronik-go/chronik/internal/bucket"
-	"github.com/chronik-go/chronik/internal/clock"
-	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
-	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/remote"
 	"github.com/chronik-go/chronik/internal/sim/engine"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/storage/objstore"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // instant is a clock.Scheduler with which the checks read the store without any time passing.
@@ -32,9 +32,9 @@ func (s *instant) WaitUntil(ready func() bool) {
 	}
 }
 
-func viewIn(s *engine.Store, f remote.Folder, l *remote.List) remote.View {
-	cache := remote.NewCache(s, &instant{Clock: clock.NewSim(engine.Epoch)}, 1<<30)
-	return remote.View{Cache: cache, Folder: f, List: l}.Waiting(context.Background())
+func viewIn(s *engine.Store, f objformat.Folder, l *objformat.List) objformat.View {
+	cache := objformat.NewCache(s, &instant{Clock: clock.NewSim(engine.Epoch)}, 1<<30)
+	return objformat.View{Cache: cache, Folder: f, List: l}.Waiting(context.Background())
 }
 
 // fetcher returns the Fetch of a replica. What that would download comes from the store at once.
@@ -76,16 +76,16 @@ func NewBucket(w *Model) *Bucket {
 // needed returns the lists whose objects must exist, by the key or replica that has them: the
 // latest applied one, the newest saved one, and those of backups. With all, pins that no manifest
 // names count too.
-func (b *Bucket) needed(t *metadata.Topic, p *metadata.Partition, all bool) (keys []string, lists []remote.List) {
-	ctx, f := context.Background(), remote.FolderOf(t.ID, p.Index)
-	newest, _ := remote.Highest(ctx, b.store, f.Key(remote.Lists))
+func (b *Bucket) needed(t *metadata.Topic, p *metadata.Partition, all bool) (keys []string, lists []objformat.List) {
+	ctx, f := context.Background(), objformat.FolderOf(t.ID, p.Index)
+	newest, _ := objformat.Highest(ctx, b.store, f.Key(objformat.Lists))
 	if newest > 0 {
-		keys = append(keys, f.Key(remote.Lists+remote.Numbered(newest)))
+		keys = append(keys, f.Key(objformat.Lists+objformat.Numbered(newest)))
 	}
-	backups, _, _ := remote.ListBackups(ctx, b.store)
-	pins, _ := bucket.Names(ctx, b.store, f.Key(remote.Pins))
+	backups, _, _ := objformat.ListBackups(ctx, b.store)
+	pins, _ := objstore.Names(ctx, b.store, f.Key(objformat.Pins))
 	for _, x := range backups {
-		m, _ := remote.Get[remote.Manifest](ctx, b.store, x.Key(remote.Done))
+		m, _ := objformat.Get[objformat.Manifest](ctx, b.store, x.Key(objformat.Done))
 		for _, saved := range m.Topics {
 			if saved.ID == t.ID && saved.Partitions[p.Index].Name != "" {
 				keys = append(keys, f.Key(saved.Partitions[p.Index].Name))
@@ -93,12 +93,12 @@ func (b *Bucket) needed(t *metadata.Topic, p *metadata.Partition, all bool) (key
 		}
 		for _, name := range pins {
 			if all && strings.HasPrefix(name, x.ID()+".") {
-				keys = append(keys, f.Key(remote.Pins+name))
+				keys = append(keys, f.Key(objformat.Pins+name))
 			}
 		}
 	}
 	for _, key := range keys {
-		saved, err := remote.Get[remote.Saved](ctx, b.store, key)
+		saved, err := objformat.Get[objformat.Saved](ctx, b.store, key)
 		if lists = append(lists, saved.List); err != nil {
 			b.w.Fail("%s: %v", key, err)
 		}
@@ -129,7 +129,7 @@ func (b *Bucket) Check() {
 		keys, lists := b.needed(t, part, false)
 		for i, key := range keys {
 			if b.named[key] == nil || b.w.Healed { // then the pages are read again
-				b.read(p, key, viewIn(b.store, remote.FolderOf(t.ID, p.Index), &lists[i]))
+				b.read(p, key, viewIn(b.store, objformat.FolderOf(t.ID, p.Index), &lists[i]))
 			}
 			for _, object := range b.named[key] {
 				if b.store.Objects[object] == nil {
@@ -140,10 +140,10 @@ func (b *Bucket) Check() {
 	})
 }
 
-func (b *Bucket) read(p *Partition, key string, v remote.View) {
+func (b *Bucket) read(p *Partition, key string, v objformat.View) {
 	var raw []byte
 	b.named[key] = nil
-	err := v.Each(func(o remote.Object) error {
+	err := v.Each(func(o objformat.Object) error {
 		object := v.Folder.Key(o.Name())
 		data, err := b.store.Get(context.Background(), object, 0, o.Bytes)
 		if b.named[key] = append(b.named[key], object); p.Compacted != nil {
@@ -162,12 +162,12 @@ func (b *Bucket) read(p *Partition, key string, v remote.View) {
 func (b *Bucket) Garbage() (key string) {
 	b.each(func(p *Partition, t *metadata.Topic, part *metadata.Partition) {
 		_, lists := b.needed(t, part, true)
-		v := viewIn(b.store, remote.FolderOf(t.ID, p.Index), nil)
-		for _, kind := range []string{remote.Records, remote.Pages} {
-			names, _ := bucket.Names(context.Background(), b.store, v.Folder.Key(kind))
+		v := viewIn(b.store, objformat.FolderOf(t.ID, p.Index), nil)
+		for _, kind := range []string{objformat.Records, objformat.Pages} {
+			names, _ := objstore.Names(context.Background(), b.store, v.Folder.Key(kind))
 			for _, name := range names {
-				o, _ := remote.ParseName(kind + name)
-				if key == "" && !slices.ContainsFunc(lists, func(l remote.List) bool {
+				o, _ := objformat.ParseName(kind + name)
+				if key == "" && !slices.ContainsFunc(lists, func(l objformat.List) bool {
 					v.List = &l
 					named, err := v.Names(o)
 					return named || err != nil

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/partition"
-	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/sim/engine"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // compactedModel is the model of a compacted partition: the records that were written, and which of

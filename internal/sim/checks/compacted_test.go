@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/sim/engine"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // testModel is the model of a cluster that does not run.

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/chronik-go/chronik/internal/group"
+	"github.com/chronik-go/chronik/internal/coord/group"
 )
 
 // Removal is a request to remove the offset of one partition, or a group with all its offsets.

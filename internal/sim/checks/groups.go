@@ -8,7 +8,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"github.com/chronik-go/chronik/internal/group"
+	"github.com/chronik-go/chronik/internal/coord/group"
 )
 
 // Group is the model of a group, from its members and from its records in __consumer_offsets.

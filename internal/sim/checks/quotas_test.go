@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/quota"
+	"github.com/chronik-go/chronik/internal/auth/quota"
 )
 
 func TestWhichQuotaHolds(t *testing.T) {

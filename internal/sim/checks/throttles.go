@@ -10,9 +10,9 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/sim/engine"
-	"github.com/chronik-go/chronik/internal/transport"
 )
 
 // Throttles check on the wire that replicas which catch up are sent no more than replication

@@ -6,10 +6,10 @@ import (
 	"math"
 	"slices"
 
-	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
-	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/sim/engine"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // AbortedTransaction is one in the list that a reader of committed records is given with them.

@@ -7,12 +7,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/remote"
 	"github.com/chronik-go/chronik/internal/sim/checks"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
 // Execute sends any node a command about backups, once.
-func (c *Client) Execute(o remote.Command) error {
+func (c *Client) Execute(o objformat.Command) error {
 	k := c.AnyNode()
 	if k == nil {
 		return errRefused
@@ -21,12 +21,12 @@ func (c *Client) Execute(o remote.Command) error {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.SetVersion(1)
 	text, _ := json.Marshal(o)
-	req.UnknownTags.Set(remote.Tag, text)
+	req.UnknownTags.Set(objformat.Tag, text)
 	resp, err := k.Ask(req, nil)
 	if err != nil {
 		return err
 	}
-	var result remote.Result
+	var result objformat.Result
 	resp.(*kmsg.IncrementalAlterConfigsResponse).UnknownTags.Each(func(_ uint32, text []byte) { err = json.Unmarshal(text, &result) })
 	if result.Error != "" {
 		return errors.New(result.Error)
@@ -44,9 +44,9 @@ func StartBackups(w *Load, b *checks.Bucket) {
 			for _, p := range w.Partitions {
 				b.Ordered[name][p] = p.AckedEnd
 			}
-			_ = c.Execute(remote.Command{Create: name}) // The checks go by the bucket.
+			_ = c.Execute(objformat.Command{Create: name}) // The checks go by the bucket.
 			if c.Rand.IntN(2) == 0 {
-				_ = c.Execute(remote.Command{Delete: fmt.Sprint("b", c.Rand.IntN(n+1))})
+				_ = c.Execute(objformat.Command{Delete: fmt.Sprint("b", c.Rand.IntN(n+1))})
 			}
 		}
 	})

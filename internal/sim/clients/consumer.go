@@ -4,8 +4,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/sim/checks"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // consumer reads one partition from its beginning, mostly from its leader.

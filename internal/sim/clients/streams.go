@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/group/streams"
+	"github.com/chronik-go/chronik/internal/coord/group/streams"
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 

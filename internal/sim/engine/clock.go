@@ -3,7 +3,7 @@ package engine
 import (
 	"time"
 
-	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
 // machineClock is the clock of a machine as one of its processes sees it, and the process's

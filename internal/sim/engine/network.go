@@ -10,9 +10,9 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/base/clock"
 	nodepkg "github.com/chronik-go/chronik/internal/node"
-	"github.com/chronik-go/chronik/internal/transport"
+	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // Network connects processes as the transport does. A link has three streams: control, bulk and

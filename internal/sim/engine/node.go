@@ -7,13 +7,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/controller/bootstrap"
-	"github.com/chronik-go/chronik/internal/metadata"
-	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	nodepkg "github.com/chronik-go/chronik/internal/node"
-	"github.com/chronik-go/chronik/internal/reconcile"
-	"github.com/chronik-go/chronik/internal/vfs"
-	"github.com/chronik-go/chronik/internal/wal"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/service/reconcile"
+	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
 const dataDir = "/data"

@@ -11,12 +11,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/bucket"
-	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
 
 // Store is the object store of a cluster. It survives all faults of the machines. Used as a
-// bucket.Store itself, it answers at once and never fails.
+// objstore.Store itself, it answers at once and never fails.
 type Store struct {
 	// Objects changes only by Put and Delete.
 	Objects map[string][]byte
@@ -41,7 +41,7 @@ func NewStore(r *rand.Rand, objects map[string][]byte) *Store {
 	return s
 }
 
-// Put implements bucket.Store.
+// Put implements objstore.Store.
 func (s *Store) Put(_ context.Context, key string, data []byte) error {
 	if i, found := slices.BinarySearch(s.keys, key); !found {
 		s.keys = slices.Insert(s.keys, i, key)
@@ -50,19 +50,19 @@ func (s *Store) Put(_ context.Context, key string, data []byte) error {
 	return nil
 }
 
-// Get implements bucket.Store.
+// Get implements objstore.Store.
 func (s *Store) Get(_ context.Context, key string, from, size int64) ([]byte, error) {
 	b, ok := s.Objects[key]
 	if !ok {
-		return nil, bucket.ErrMissing
+		return nil, objstore.ErrMissing
 	}
-	if n := int64(len(b)); size != bucket.Whole {
+	if n := int64(len(b)); size != objstore.Whole {
 		b = b[min(from, n):min(from+size, n)]
 	}
 	return slices.Clip(b), nil
 }
 
-// Delete implements bucket.Store.
+// Delete implements objstore.Store.
 func (s *Store) Delete(_ context.Context, key string) error {
 	if i, found := slices.BinarySearch(s.keys, key); found {
 		s.keys = slices.Delete(s.keys, i, i+1)
@@ -73,7 +73,7 @@ func (s *Store) Delete(_ context.Context, key string) error {
 
 const pageNames = 20
 
-// List implements bucket.Store.
+// List implements objstore.Store.
 func (s *Store) List(_ context.Context, folder, page string) (names []string, next string, err error) {
 	i, _ := slices.BinarySearch(s.keys, folder+page)
 	for ; i < len(s.keys) && strings.HasPrefix(s.keys[i], folder); i++ {
@@ -96,7 +96,7 @@ type storeLink struct {
 	p *Process
 }
 
-func (p *Process) linkTo(s *Store) bucket.Store {
+func (p *Process) linkTo(s *Store) objstore.Store {
 	if s == nil {
 		return nil
 	}
@@ -115,7 +115,7 @@ func (l storeLink) request(ctx context.Context, effect func() error) error {
 	if l.troubled() {
 		switch w.Counts["faults of the store"]++; s.rand.IntN(4) {
 		case 0:
-			before = bucket.ErrBusy
+			before = objstore.ErrBusy
 		case 1:
 			before = errStore
 		case 2:

@@ -8,14 +8,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/chronik-go/chronik/internal/controller"
-	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
-	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/sim/checks"
 	"github.com/chronik-go/chronik/internal/sim/clients"
 	"github.com/chronik-go/chronik/internal/sim/engine"
-	"github.com/chronik-go/chronik/internal/vfs"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // Disaster loses several nodes at once, and recovers the cluster as the manual says. The other

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/sim/checks"
 	"github.com/chronik-go/chronik/internal/sim/engine"
-	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // cutsOfARun is the least number of power cuts of the whole cluster in a run of Options.Power.

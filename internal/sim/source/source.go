@@ -11,8 +11,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/chronik-go/chronik/internal/auth"
-	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/sim/engine"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // Source is the cluster. Scripts change its fields between the steps of the simulator.

@@ -1,9 +1,0 @@
-package capacity
-
-import (
-	"testing"
-
-	"github.com/chronik-go/chronik/internal/leaktest"
-)
-
-func TestMain(m *testing.M) { leaktest.Main(m) }

@@ -1,9 +1,0 @@
-package proxy
-
-import (
-	"testing"
-
-	"github.com/chronik-go/chronik/internal/leaktest"
-)
-
-func TestMain(m *testing.M) { leaktest.Main(m) }

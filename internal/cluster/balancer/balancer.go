@@ -1,0 +1,140 @@
+// Package balancer keeps the load of a cluster's nodes even, and has each node lead only the Raft
+// groups that it should.
+//
+// On the leader of the metadata it collects the nodes' reports, and has the controller start the
+// moves that package balance plans. On every node it gives leaderships away: to the preferred
+// leaders from time to time, and all of them when the node stops or is unfit.
+package balancer
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/gossip"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+)
+
+// Peers reaches the other nodes.
+type Peers interface {
+	Peers() []int32
+	Connected(node int32) bool
+	PeerVersion(node int32) uint32
+	Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error)
+}
+
+// Balancer is one node's part in the balance. All exported fields are required. Its loops run until
+// their context ends, each in a goroutine of the caller.
+type Balancer struct {
+	Node       int32
+	Clock      clock.Clock
+	Logger     *slog.Logger
+	Peers      Peers
+	View       *gossip.View
+	Image      func() *metadata.Image
+	Controller *controller.Controller
+	RaftGroups *multiraft.Service
+	// Report describes this node's disk and replicas.
+	Report func() *gossip.Report
+	// Factors returns how many replicas the partitions of each internal topic should have.
+	Factors func() map[string]int
+
+	unfit reasons
+	// clockRight is when this node's clock was last found to be right. Nil: never, or it is wrong.
+	clockRight atomic.Pointer[time.Time]
+	// watchedSince is when WatchClock began.
+	watchedSince time.Time
+}
+
+const (
+	// balanceInterval is how often the leader of the metadata looks whether something should move.
+	balanceInterval = 2 * time.Second
+	// reportInterval is how often it asks the others for their reports.
+	reportInterval = 30 * time.Second
+	// reportTimeout bounds the wait for one.
+	reportTimeout = 5 * time.Second
+)
+
+// Run has the cluster make use of nodes that join it, and keeps the load of the nodes even.
+func (b *Balancer) Run(ctx context.Context) {
+	var use controller.Usage
+	growing, moving := troubled{ctx, b.Logger, "the cluster's own data stays where it is for now"}, troubled{ctx, b.Logger, "partitions stay where they are for now"}
+	var grown, moved string
+	for interval := balanceInterval; clock.Sleep(ctx, b.Clock, interval) == nil; {
+		if !b.Controller.Leads() {
+			use = controller.Usage{}
+		} else if now := b.Clock.Now(); now.Sub(use.At) >= reportInterval {
+			use.Add(now, b.collect(ctx))
+		}
+		grown = growing.by(b.Controller.Grow(ctx, b.Factors()), grown)
+		more, err := b.Controller.Balance(ctx, use)
+		if moved = moving.by(err, moved); more {
+			interval = balanceInterval / 4
+		} else {
+			interval = balanceInterval
+		}
+	}
+}
+
+// troubled logs why something does not go on, once for each reason.
+type troubled struct {
+	ctx  context.Context
+	log  *slog.Logger
+	what string
+}
+
+func (t troubled) by(err error, told string) string {
+	if err == nil || t.ctx.Err() != nil || errors.Is(err, multiraft.ErrNotLeader) { // the next leader goes on
+		return ""
+	}
+	if text := err.Error(); text != told {
+		t.log.Warn(t.what, "error", text)
+	}
+	return err.Error()
+}
+
+// collect asks all nodes that can be reached for their reports. The report of any other node is
+// nil, and so is that of a node of an older release.
+func (b *Balancer) collect(ctx context.Context) map[int32]*gossip.Report {
+	var mu sync.Mutex
+	out := map[int32]*gossip.Report{}
+	for id := range b.Image().Nodes {
+		out[id] = nil
+	}
+	out[b.Node] = b.Report()
+	asked := clock.Group{Clock: b.Clock}
+	for _, id := range b.View.LiveNodes() {
+		if id == b.Node {
+			continue
+		}
+		asked.Go(func() {
+			ctx, cancel := clock.WithTimeout(ctx, b.Clock, reportTimeout)
+			defer cancel()
+			if r := b.askReport(ctx, id); r != nil {
+				mu.Lock()
+				defer mu.Unlock()
+				out[id] = r
+			}
+		})
+	}
+	asked.Wait()
+	return out
+}
+
+func (b *Balancer) askReport(ctx context.Context, node int32) *gossip.Report {
+	body, err := b.Peers.Call(ctx, node, gossip.ReportMethod, nil)
+	if err == nil {
+		var r *gossip.Report
+		if r, err = gossip.DecodeReport(body); err == nil {
+			return r
+		}
+	}
+	b.Logger.Debug("a node does not report its disk and its partitions", "node", node, "error", err)
+	return nil
+}

@@ -1,0 +1,303 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/google/uuid"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// NewTopic asks for a topic.
+type NewTopic struct {
+	Name string
+	// Partitions and ReplicationFactor may be -1 for the cluster's default. With Assignments both
+	// must be -1.
+	Partitions        int32
+	ReplicationFactor int16
+	// Assignments, if any, names the nodes of each partition by index, the preferred leader first.
+	Assignments [][]int32
+	// Configs by Kafka's names, in Kafka's string forms.
+	Configs map[string]string
+	// Origin is set for a topic that is restored. With KeepID it gets the origin's id.
+	Origin *metadata.Origin
+	KeepID bool
+	// Mirror is set for a topic that a link creates.
+	Mirror *metadata.Mirror
+}
+
+// TopicKey names a topic by id, or by name where ID is the zero UUID.
+type TopicKey struct {
+	Name string
+	ID   uuid.UUID
+}
+
+// NewPartitions asks for more partitions of a topic, so that it has Count in all.
+type NewPartitions struct {
+	Name  string
+	Count int32
+	// ForLink must be set for a mirror, and for no other topic.
+	ForLink bool
+	// Assignments, if any, names the nodes of each added partition, in order.
+	Assignments [][]int32
+}
+
+// TopicResult is the result for one topic of a request. Results are in the order of the request.
+type TopicResult struct {
+	Name string
+	ID   uuid.UUID
+	// Partitions and ReplicationFactor are those of the topic after the change.
+	Partitions        int32
+	ReplicationFactor int16
+	// Index is that of the first image with the change. A node shows the change once its
+	// Image().Index is at least as high.
+	Index uint64
+	// Err is nil, an *Error if the topic was refused, or the reason why the request was not
+	// decided. If it matches multiraft.ErrUnknownOutcome, the request may have been carried out.
+	Err error
+}
+
+// ResourceType is the kind of resource that a configuration belongs to, numbered as in Kafka's
+// protocol.
+type ResourceType int8
+
+// The resources that have configurations.
+const (
+	ResourceTopic  ResourceType = 2
+	ResourceBroker ResourceType = 4
+	ResourceGroup  ResourceType = 32
+)
+
+// Resource is a topic or consumer group, by name, or a broker, by its id in decimal. The empty name
+// stands for all brokers.
+type Resource struct {
+	Type ResourceType
+	Name string
+}
+
+// String names the resource for messages.
+func (r Resource) String() string {
+	switch {
+	case r.Type == ResourceTopic:
+		return fmt.Sprintf("topic %q", r.Name)
+	case r.Type == ResourceGroup:
+		return fmt.Sprintf("group %q", r.Name)
+	case r.Type == ResourceBroker && r.Name == "":
+		return "all brokers"
+	case r.Type == ResourceBroker:
+		return "broker " + r.Name
+	}
+	return fmt.Sprintf("resource %q of type %d", r.Name, r.Type)
+}
+
+// ConfigChange is the change requested for one resource.
+type ConfigChange struct {
+	Resource Resource
+	Ops      []config.Op
+	// Replace removes everything that Ops do not name, as the older AlterConfigs request does.
+	Replace bool
+	// KeepOnly, if not empty, removes the configs of a broker that neither it nor Ops name. A
+	// leader of an earlier release ignores it.
+	KeepOnly []string
+	// Director, unless it is the zero value, directs a group's dead letters from now on. The
+	// controller fills in its Topic. A leader of release 0.4.0 ignores it.
+	Director metadata.Director
+}
+
+// ConfigResult is the result of a ConfigChange. Results are in the order of the request.
+type ConfigResult struct {
+	Resource Resource
+	// Index is that of the first image with the change.
+	Index uint64
+	Err   error
+}
+
+// Registered is the answer to a node that registers.
+type Registered struct {
+	// Node is the node as the cluster knows it, with its replica id in the metadata group.
+	Node      metadata.Node
+	ClusterID string
+	// Members are all nodes with a replica of the metadata group, in order of id. A node that joins
+	// gets the metadata log from them.
+	Members []metadata.Node
+	// Index is that of the first image with the registration.
+	Index uint64
+}
+
+// CreateTopics creates topics. Each topic is created completely or not at all. It may be called on
+// any node.
+func (c *Controller) CreateTopics(ctx context.Context, topics []NewTopic, validateOnly bool) []TopicResult {
+	ask := &controllerpb.AskCreateTopics{Topics: make([]*controllerpb.AskCreateTopics_Topic, len(topics))}
+	for i, t := range topics {
+		p := &controllerpb.AskCreateTopics_Topic{
+			Name: t.Name, Partitions: t.Partitions, ReplicationFactor: int32(t.ReplicationFactor),
+			Assignments: placementsProto(t.Assignments), Configs: configsProto(t.Configs), Origin: originProto(t.Origin), KeepId: t.KeepID,
+			Mirror: linkJSON(t.Mirror),
+		}
+		ask.Topics[i] = p
+	}
+	ans, err := c.ask(ctx, &controllerpb.Ask{ValidateOnly: validateOnly, What: &controllerpb.Ask_CreateTopics{CreateTopics: ask}}, len(topics))
+	return topicResults(len(topics), ans, err, func(i int) (string, uuid.UUID) { return topics[i].Name, uuid.Nil })
+}
+
+// DeleteTopics deletes topics by id or name. It may be called on any node.
+func (c *Controller) DeleteTopics(ctx context.Context, keys []TopicKey) []TopicResult {
+	ask := &controllerpb.AskDeleteTopics{Topics: make([]*controllerpb.AskDeleteTopics_Key, len(keys))}
+	for i, k := range keys {
+		ask.Topics[i] = &controllerpb.AskDeleteTopics_Key{Name: k.Name}
+		if k.ID != uuid.Nil {
+			ask.Topics[i].Id = k.ID[:]
+		}
+	}
+	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_DeleteTopics{DeleteTopics: ask}}, len(keys))
+	return topicResults(len(keys), ans, err, func(i int) (string, uuid.UUID) { return keys[i].Name, keys[i].ID })
+}
+
+// CreatePartitions adds partitions to topics. It may be called on any node.
+func (c *Controller) CreatePartitions(ctx context.Context, topics []NewPartitions, validateOnly bool) []TopicResult {
+	ask := &controllerpb.AskCreatePartitions{Topics: make([]*controllerpb.AskCreatePartitions_Topic, len(topics))}
+	for i, t := range topics {
+		ask.Topics[i] = &controllerpb.AskCreatePartitions_Topic{Name: t.Name, Count: t.Count, ForLink: t.ForLink, Assignments: placementsProto(t.Assignments)}
+	}
+	ans, err := c.ask(ctx, &controllerpb.Ask{ValidateOnly: validateOnly, What: &controllerpb.Ask_CreatePartitions{CreatePartitions: ask}}, len(topics))
+	return topicResults(len(topics), ans, err, func(i int) (string, uuid.UUID) { return topics[i].Name, uuid.Nil })
+}
+
+// AlterConfigs changes configurations. Each resource gets all of its changes or none. It may be
+// called on any node.
+func (c *Controller) AlterConfigs(ctx context.Context, changes []ConfigChange, validateOnly bool) []ConfigResult {
+	ask := &controllerpb.AskAlterConfigs{Changes: make([]*controllerpb.AskAlterConfigs_Change, len(changes))}
+	for i, ch := range changes {
+		p := &controllerpb.AskAlterConfigs_Change{Type: int32(ch.Resource.Type), Resource: ch.Resource.Name, Replace: ch.Replace, KeepOnly: ch.KeepOnly,
+			DirectorPrincipal: []byte(ch.Director.Principal), DirectorHost: ch.Director.Host}
+		for _, op := range ch.Ops {
+			p.Ops = append(p.Ops, &controllerpb.AskAlterConfigs_Op{Kind: int32(op.Kind), Name: op.Name, Value: op.Value})
+		}
+		ask.Changes[i] = p
+	}
+	ans, err := c.ask(ctx, &controllerpb.Ask{ValidateOnly: validateOnly, What: &controllerpb.Ask_AlterConfigs{AlterConfigs: ask}}, len(changes))
+	out := make([]ConfigResult, len(changes))
+	for i := range out {
+		out[i] = ConfigResult{Resource: changes[i].Resource, Err: err}
+		if err == nil {
+			out[i].Index, out[i].Err = ans.Index, fromProto(ans.Items[i].Error)
+		}
+	}
+	return out
+}
+
+// AllocateProducerIDs reserves n producer ids for the caller, permanently, and returns the first
+// one. It may be called on any node.
+func (c *Controller) AllocateProducerIDs(ctx context.Context, n int64) (first int64, err error) {
+	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_ProducerIds{ProducerIds: &controllerpb.AskProducerIDs{Count: n}}}, 1)
+	if err != nil {
+		return 0, err
+	}
+	return ans.FirstProducerId, fromProto(ans.Items[0].Error)
+}
+
+// RegisterNode is Register without the answer.
+func (c *Controller) RegisterNode(ctx context.Context, n metadata.Node) error {
+	_, err := c.Register(ctx, n)
+	return err
+}
+
+// Register tells the cluster the addresses of a node. Call it at every start of the node, and when
+// its addresses change; it may be repeated.
+//
+// A node with a new id joins the cluster: it gets a replica id in the metadata group and becomes a
+// learner there before Register returns. A known id with a new data directory takes the place of
+// the old directory (directories.go); the error matches ErrNodeInUse while it has to wait for that.
+// A retired directory, and the id of a running node, are refused with ErrNodeIdentity. Register
+// ignores MetadataReplica, Voter and Version of n.
+func (c *Controller) Register(ctx context.Context, n metadata.Node) (Registered, error) {
+	n.Version = c.cfg.Version
+	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_RegisterNode{RegisterNode: nodeProto(&n)}}, 1)
+	if err == nil {
+		err = fromProto(ans.Items[0].Error)
+	}
+	if err != nil {
+		return Registered{}, fmt.Errorf("registering node %d: %w", n.ID, err)
+	}
+	node, err := nodeFromProto(ans.Node)
+	if err != nil {
+		return Registered{}, &CorruptError{What: "call", Reason: "answer to a registration", Err: err}
+	}
+	r := Registered{Node: *node, ClusterID: ans.ClusterId, Index: ans.Index}
+	for _, m := range ans.Members {
+		member, err := nodeFromProto(m)
+		if err != nil {
+			return Registered{}, &CorruptError{What: "call", Reason: "answer to a registration", Err: err}
+		}
+		r.Members = append(r.Members, *member)
+	}
+	return r, nil
+}
+
+// Read returns an image that contains everything that was decided before the call, on any node
+// (rule 17 of docs/internals/raft.md). It waits until this node has applied it.
+func (c *Controller) Read(ctx context.Context) (*metadata.Image, error) {
+	ctx, cancel := c.bounded(ctx)
+	defer cancel()
+	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_Barrier{Barrier: &controllerpb.Barrier{}}}, 0)
+	if err != nil {
+		return nil, fmt.Errorf("reading current metadata: %w", err)
+	}
+	return c.machine.Await(ctx, ans.Index)
+}
+
+// Await waits until this node has an image of index or later, and returns it.
+func (s *StateMachine) Await(ctx context.Context, index uint64) (*metadata.Image, error) {
+	if img := s.Image(); img.Index >= index {
+		return img, nil
+	}
+	reached := make(chan *metadata.Image, 1)
+	cancel := s.Watch(func(img *metadata.Image) {
+		if img.Index >= index {
+			select {
+			case reached <- img:
+			default:
+			}
+		}
+	})
+	defer cancel()
+	img, err := clock.Recv(s.cfg.Clock, ctx, reached)
+	if err != nil {
+		return nil, fmt.Errorf("waiting for metadata index %d, at %d: %w", index, s.Image().Index, err)
+	}
+	return img, nil
+}
+
+func topicResults(n int, ans *controllerpb.Answer, err error, key func(i int) (string, uuid.UUID)) []TopicResult {
+	out := make([]TopicResult, n)
+	for i := range out {
+		r := &out[i]
+		r.Name, r.ID = key(i)
+		if err != nil {
+			r.Err = err
+			continue
+		}
+		it := ans.Items[i]
+		r.Index, r.Err = ans.Index, fromProto(it.Error)
+		if it.Name != "" {
+			r.Name = it.Name
+		}
+		if id, e := uuid.FromBytes(it.Id); e == nil {
+			r.ID = id
+		}
+		r.Partitions, r.ReplicationFactor = it.Partitions, int16(it.ReplicationFactor)
+	}
+	return out
+}
+
+func placementsProto(as [][]int32) []*controllerpb.Placement {
+	var out []*controllerpb.Placement
+	for _, nodes := range as {
+		out = append(out, &controllerpb.Placement{Nodes: nodes})
+	}
+	return out
+}

@@ -1,0 +1,277 @@
+package controller
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/placement"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// movesAtOnce is how many partitions get new replicas at a time. A node fills few at a time anyway,
+// and a waiting move can't be planned again.
+const movesAtOnce = 16
+
+// balancing is the leader's state between two calls of Balance.
+type balancing struct {
+	live    []int32
+	since   time.Time              // since when these nodes can be reached
+	leaving []int32                // nodes that are to hold nothing
+	rested  time.Time              // when a plan had last nothing to do; zero: there is something
+	stuck   string                 // as logged last
+	moved   map[placement.Goal]int // partitions since toldAt, when that was logged last
+	toldAt  time.Time
+	still   standstill
+}
+
+// restInterval is the time between two plans while there is nothing to do. A plan looks at every
+// partition.
+const restInterval = 10 * time.Second
+
+// tellInterval is the least time between two lines in the log about partitions that move.
+const tellInterval = time.Minute
+
+// Leads says whether this node decides about the cluster.
+func (c *Controller) Leads() bool { return c.status().Ready }
+
+// Balance starts the next moves that package balance plans, if this node leads, and says whether
+// some are under way. It is to be called every few seconds, by the goroutine that calls Grow, and
+// sooner while there are moves.
+func (c *Controller) Balance(ctx context.Context, use Usage) (more bool, err error) {
+	if !c.Leads() || c.cfg.Live == nil {
+		c.balancing = balancing{}
+		return false, nil
+	}
+	img, live, now := c.machine.Image(), c.cfg.Live(), c.cfg.Clock.Now()
+	b := &c.balancing
+	if !slices.Equal(b.live, live) || b.since.IsZero() {
+		b.live, b.since, b.rested = live, now, time.Time{}
+	}
+	set := c.configLayers(img)
+	enabled := strings.EqualFold(set.BrokerValue(config.PartitionBalance), "true")
+	leaving := c.leaving(img, live, now, enabled, config.Milliseconds(set.BrokerNumber(config.PartitionAbsence)))
+	if !slices.Equal(leaving, b.leaving) {
+		b.leaving, b.rested = leaving, time.Time{}
+	}
+	// An operator ordering moves has a goal, such as removing a node that is still there.
+	ordered := now.Sub(time.Unix(0, c.orderedAt.Load())) < c.cfg.ManualMovePause
+	onlyEmpty := !enabled || ordered || now.Sub(b.since) < c.cfg.Settling
+	if onlyEmpty && len(leaving) == 0 || now.Sub(b.rested) < restInterval {
+		return false, nil
+	}
+	use.standing = b.still.observe(img, &use, now)
+	state := BalanceState(img, live, use)
+	for i := range state.Nodes {
+		n := &state.Nodes[i]
+		if !n.Leaving && slices.Contains(leaving, n.ID) {
+			n.Leaving, n.Absent = true, true
+		}
+		n.MostReplicas = c.cfg.MostReplicas
+	}
+	changing := 0
+	for i := range state.Partitions {
+		if p := &state.Partitions[i]; p.Changing && !state.Waits(p) {
+			changing++
+		}
+	}
+	if changing >= movesAtOnce {
+		return true, nil
+	}
+	plan := placement.Make(state, movesAtOnce-changing)
+	if onlyEmpty {
+		plan.Moves = slices.DeleteFunc(plan.Moves, func(m placement.Move) bool { return m.Goal != placement.Empty })
+	}
+	c.tellStuck(plan.Stuck)
+	more = changing+len(plan.Moves) > 0
+	b.rested = time.Time{}
+	if !more {
+		b.rested = now
+	}
+	return more, c.carryOut(ctx, img, plan.Moves)
+}
+
+// leaving returns the nodes that are to hold nothing, ascending: those that are drained, and if
+// absent ones count, those that have been away for too long. If many are away, the fault is
+// probably elsewhere, and the others could not hold everything.
+func (c *Controller) leaving(img *metadata.Image, live []int32, now time.Time, absent bool, limit time.Duration) (out []int32) {
+	for _, id := range slices.Sorted(maps.Keys(img.Nodes)) {
+		since, away := c.growth.away[id]
+		away = away && absent && !slices.Contains(live, id) && 2*len(live) > len(img.Nodes) && now.Sub(since) >= limit
+		if away || Drains(img.BrokerConfigs[id]) {
+			out = append(out, id)
+		}
+	}
+	return out
+}
+
+// tellStuck logs the partitions that can't leave a node, when their list changes.
+func (c *Controller) tellStuck(stuck []string) {
+	text := ""
+	if len(stuck) > 0 {
+		text = fmt.Sprintf("%d partitions, such as: %s", len(stuck), stuck[0])
+	}
+	if text != "" && text != c.balancing.stuck {
+		c.log.Warn("a node can't be emptied: add a node, or give topics fewer replicas", "stuck", text, "advice", placement.StuckAdvice)
+	}
+	c.balancing.stuck = text
+}
+
+// reassignOwn is Reassign for moves that this node has planned from img, as the leader.
+func (c *Controller) reassignOwn(ctx context.Context, img *metadata.Image, all []Reassignment) []ReassignResult {
+	return reassign(ctx, all, false, func(ctx context.Context, a *controllerpb.Ask, items int) (*controllerpb.Answer, error) {
+		if items == 0 {
+			return &controllerpb.Answer{}, nil
+		}
+		return c.decideOwn(ctx, img, a)
+	})
+}
+
+// decideOwn carries out a request that this node has planned from img, as the leader. Unlike a
+// client's request, it is not sent to the next leader, which plans by itself.
+func (c *Controller) decideOwn(ctx context.Context, img *metadata.Image, a *controllerpb.Ask) (*controllerpb.Answer, error) {
+	ctx, cancel := c.bounded(ctx)
+	defer cancel()
+	id, err := metadata.NewRequestID(img.Index, rand.Reader)
+	if err != nil {
+		return nil, err
+	}
+	a.Id = id[:]
+	d, err := newDecision(a, c.cfg.Limits.Items)
+	if err != nil {
+		return nil, err
+	}
+	d.planned = img
+	return c.decide(ctx, d)
+}
+
+func (c *Controller) carryOut(ctx context.Context, img *metadata.Image, moves []placement.Move) error {
+	var asked []Reassignment
+	for _, m := range moves {
+		asked = append(asked, Reassignment{Topic: m.Topic, Partition: m.Index, Nodes: m.Nodes})
+	}
+	b, now := &c.balancing, c.cfg.Clock.Now()
+	if b.moved == nil {
+		b.moved = map[placement.Goal]int{}
+	}
+	for i, r := range c.reassignOwn(ctx, img, asked) {
+		m := moves[i]
+		if r.Err != nil {
+			return fmt.Errorf("moving %s-%d to %v, because %s: %w", m.Topic, m.Index, m.Nodes, m.Why, r.Err)
+		}
+		c.log.Debug("a partition's replicas move", "topic", m.Topic, "partition", m.Index, "to", m.Nodes, "why", m.Why)
+		b.moved[m.Goal]++
+	}
+	if b.toldAt.IsZero() || now.Sub(b.toldAt) >= tellInterval {
+		for _, m := range moves {
+			if n := b.moved[m.Goal]; n > 0 {
+				c.log.Info("partitions move by themselves", "goal", string(m.Goal), "partitions", n, "why", m.Why)
+				delete(b.moved, m.Goal)
+				b.toldAt = now
+			}
+		}
+	}
+	return nil
+}
+
+// configLayers returns the broker configs of this node.
+func (c *Controller) configLayers(img *metadata.Image) config.Layers {
+	return config.Layers{Broker: img.BrokerConfigs[c.cfg.NodeID], Cluster: img.BrokerConfigs[-1], Static: c.cfg.StaticConfigs}
+}
+
+// Drains says whether a node with these configs is to lead and hold nothing.
+func Drains(configs map[string]string) bool { return strings.EqualFold(configs[config.Drain], "true") }
+
+// BalanceState describes the cluster to package balance.
+func BalanceState(img *metadata.Image, live []int32, use Usage) placement.State {
+	s := placement.State{Partitions: make([]placement.Partition, 0, img.Groups.Len())}
+	avoided := img.Avoided()
+	for _, id := range slices.Sorted(maps.Keys(img.Nodes)) {
+		disk := use.Disks[id]
+		up := slices.Contains(live, id) && !slices.Contains(use.hanging, id)
+		s.Nodes = append(s.Nodes, placement.Node{ID: id, Rack: img.Nodes[id].Rack, Up: up, Leaving: Drains(img.BrokerConfigs[id]),
+			Avoided: slices.Contains(avoided, id), DiskSize: disk.Size, DiskFree: disk.Free})
+	}
+	incoming, staying := map[int32]int64{}, map[int32]int64{}
+	for _, name := range slices.Sorted(img.Topics.Keys()) {
+		for _, p := range img.Topics.At(name).Partitions {
+			part := placement.Partition{Topic: name, Index: p.Index, Changing: p.Change != nil, Shrinks: metadata.IsInternal(name), Bytes: use.Bytes[p.Group], Rate: use.Rate[p.Group]}
+			_, part.Losing = p.Moves()
+			for _, r := range p.Target() {
+				part.Nodes = append(part.Nodes, r.Node)
+				held := use.held[r.Node][p.Group]
+				incoming[r.Node] += max(0, part.Bytes-held)
+				staying[r.Node] += held
+				if !slices.Contains(p.Replicas, r) {
+					part.Gaining = append(part.Gaining, r.Node)
+				}
+			}
+			if part.Changing {
+				part.Unsound, part.Stands = use.unsoundNodes(p), use.standing[p.Group]
+				part.Abandoned = abandonedNodes(p)
+			}
+			if part.Changing && s.Waits(&part) {
+				for _, id := range part.Losing {
+					staying[id] += use.held[id][p.Group]
+				}
+			}
+			s.Partitions = append(s.Partitions, part)
+		}
+	}
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		n.Incoming, n.Outgoing = incoming[n.ID], -staying[n.ID]
+		for _, bytes := range use.held[n.ID] {
+			n.Outgoing += bytes
+		}
+	}
+	return s
+}
+
+// abandonedNodes returns the nodes that only an earlier target of a partition's change has named.
+func abandonedNodes(p *metadata.Partition) (nodes []int32) {
+	named := p.Nodes()
+	for _, r := range p.Change.Adding {
+		if !slices.Contains(named, r.Node) {
+			nodes = append(nodes, r.Node)
+		}
+	}
+	return nodes
+}
+
+// checkDrain refuses to empty a node if its replicas have nowhere to go. The same request drains
+// the nodes in others.
+func (r *round) checkDrain(node int32, others []int32) *Error {
+	live := []int32{}
+	for _, s := range r.placer().nodes {
+		if s.live {
+			live = append(live, s.id)
+		}
+	}
+	state := BalanceState(r.b.Build(), live, Usage{})
+	for i := range state.Nodes {
+		n := &state.Nodes[i]
+		n.Leaving = n.Leaving || n.ID == node || slices.Contains(others, n.ID)
+		n.MostReplicas = r.c.cfg.MostReplicas
+	}
+	for i := range state.Partitions {
+		state.Partitions[i].Changing = false // the drain goes on from the target of a change
+	}
+	if stuck := placement.Stuck(state); len(stuck) > 0 {
+		return refuse(ErrPolicy, "node %d can't be emptied: %s%s. %s", node, stuck[0], andMore(len(stuck)-1), placement.StuckAdvice)
+	}
+	return nil
+}
+
+func andMore(n int) string {
+	if n <= 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (and %d more)", n)
+}

@@ -1,0 +1,309 @@
+// Package bootstrap makes a node a member of a cluster: it keeps the identity of the node's data
+// directory, and lets the nodes that --peers names form a cluster exactly once (rules 5 and 6 of
+// docs/internals/raft.md).
+package bootstrap
+
+import (
+	"cmp"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/google/uuid"
+
+	"github.com/chronik-go/chronik/internal/base/vfs"
+)
+
+// FileName is the file in the data directory that holds its identity.
+const FileName = "node.json"
+
+// The subdirectories of a data directory.
+const (
+	WALName    = "wal"
+	TopicsName = "topics"
+)
+
+// memberNames are the names under which a member of a cluster keeps its data.
+var memberNames = []string{WALName, TopicsName, marksName}
+
+// FormatVersion is the format of an Identity.
+const FormatVersion = 1
+
+// recoveredFormat takes its place in the file of an identity with an incarnation. It keeps out the
+// releases that would ignore the incarnation.
+const recoveredFormat = 2
+
+// maxIdentityBytes bounds how much of the file is read. It is enough for 1,000 founders.
+const maxIdentityBytes = 1 << 20
+
+var (
+	// ErrForeignDir: the data directory belongs to another node, or was not written by Chronik.
+	ErrForeignDir = errors.New("foreign data directory")
+	// ErrNewerFormat: a newer release of Chronik wrote the data directory.
+	ErrNewerFormat = errors.New("data directory of a newer format")
+	// ErrDamaged: the identity can't be read, or names no cluster although there is data.
+	ErrDamaged = errors.New("damaged data directory")
+)
+
+// Founder is a node that formed the cluster, with its data directory at that time.
+type Founder struct {
+	Node int32     `json:"node"`
+	Dir  uuid.UUID `json:"dir"`
+}
+
+// Identity says to which node and cluster a data directory belongs.
+type Identity struct {
+	Format int       `json:"format"`
+	Dir    uuid.UUID `json:"dir"`
+	Node   int32     `json:"node"`
+	// ClusterID and Founders are set when the node becomes a member of a cluster, and never change
+	// then. Founders are sorted by node id.
+	ClusterID string    `json:"cluster,omitempty"`
+	Founders  []Founder `json:"founders,omitempty"`
+	// Incarnation is the random number that the cluster has got by its last recovery, 0 if it has
+	// had none. A node that joins takes it from its peers.
+	Incarnation uint64 `json:"incarnation,omitempty"`
+	// Recovery is set on the node that founds this incarnation, or has founded it.
+	Recovery *Recovery `json:"recovery,omitempty"`
+	// ExpectedIn is the id of a cluster that has asked for this node while the directory was empty.
+	ExpectedIn string `json:"expected_in,omitempty"`
+}
+
+// identityFile is the content of the file: the identity, and a CRC-32C of its JSON (one line, with
+// the fields in the order above). Without the checksum, a flipped bit could give the node the
+// identity of another.
+type identityFile struct {
+	Identity json.RawMessage `json:"identity"`
+	CRC      uint32          `json:"crc32c"`
+}
+
+// Member reports whether the node belongs to a cluster.
+func (id Identity) Member() bool { return id.ClusterID != "" }
+
+// Founding reports whether the node is one of those that formed its cluster.
+func (id Identity) Founding() bool {
+	return slices.Contains(id.Founders, Founder{Node: id.Node, Dir: id.Dir})
+}
+
+// CheckLog returns ErrForeignDir if cluster, the id in the write-ahead log's metadata, is another
+// cluster's. That id is empty until a node that joins has received metadata.
+func (id Identity) CheckLog(cluster string) error {
+	if cluster == "" || cluster == id.ClusterID {
+		return nil
+	}
+	return fmt.Errorf("%w: its log (wal) belongs to cluster %q, its %s to cluster %q: put this node's own back, but never an older copy of the log",
+		ErrForeignDir, cluster, FileName, id.ClusterID)
+}
+
+// dirVersion is the UUID version of the data directories that this release creates: 8, which RFC
+// 9562 leaves to applications. Releases that place groups by the earlier rule
+// (coord.EarlierPartitionOf) create version 4, and keep and forward any other version unchanged.
+const dirVersion = 8
+
+// KafkaGroups reports whether the cluster places consumer groups as Kafka does (coord.PartitionOf).
+// It does if releases that know this rule created the data directories of all founders. The
+// founders never change and every node knows them, so all nodes agree, regardless of their
+// releases.
+func (id Identity) KafkaGroups() bool {
+	return len(id.Founders) > 0 && !slices.ContainsFunc(id.Founders, func(f Founder) bool { return f.Dir.Version() != dirVersion })
+}
+
+// OpenOptions configure Open.
+type OpenOptions struct {
+	FS   vfs.FS
+	Dir  string
+	Node int32
+	// Earlier is another id that the directory may have, if earlier releases took the same
+	// configuration for that. 0: none.
+	Earlier int32
+	// Ignore lists files that may be in a new data directory, such as a lock file.
+	Ignore []string
+	// Rand is the source of the directory's UUID, usually crypto/rand.Reader.
+	Rand io.Reader
+}
+
+// Open reads the identity of the data directory, or creates a durable one if the directory is
+// empty. The caller holds the directory's lock. The error matches ErrForeignDir, ErrNewerFormat or
+// ErrDamaged, or is the file system's; the directory is unchanged then.
+//
+// A process that was killed may have left an identity whose name is not durable. So the caller
+// syncs the directory before a peer learns the identity. Opening the write-ahead log does that.
+func Open(o OpenOptions) (*Identity, error) {
+	name := filepath.Join(o.Dir, FileName)
+	b, err := vfs.ReadFile(o.FS, name, maxIdentityBytes)
+	if errors.Is(err, fs.ErrNotExist) {
+		return create(o, name)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("data directory %s: %w", o.Dir, err)
+	}
+	id, err := decodeIdentity(b)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	if id.Node != o.Node && (o.Earlier == 0 || id.Node != o.Earlier) {
+		return nil, fmt.Errorf("%w: %s belongs to node %d, this is node %d: use --node-id %d, or another --data-dir",
+			ErrForeignDir, o.Dir, id.Node, o.Node, id.Node)
+	}
+	if !id.Member() {
+		// Nothing but the identity is written before a node belongs to a cluster.
+		names, err := Occupants(o)
+		names = slices.DeleteFunc(names, func(n string) bool { return !slices.Contains(memberNames, n) })
+		if err != nil || len(names) > 0 {
+			return nil, cmp.Or(err, fmt.Errorf("%w: according to its %[3]s, %[2]s belongs to no cluster, but it is not empty (%[4]s): restore its %[3]s, or use an empty --data-dir",
+				ErrDamaged, o.Dir, FileName, listed(names)))
+		}
+	}
+	return id, nil
+}
+
+// ReadIdentity returns the identity of a data directory, and changes nothing.
+func ReadIdentity(fsys vfs.FS, dir string) (*Identity, error) {
+	b, err := vfs.ReadFile(fsys, filepath.Join(dir, FileName), maxIdentityBytes)
+	if err != nil {
+		return nil, err
+	}
+	return decodeIdentity(b)
+}
+
+// Occupants lists the names, other than the identity's, that keep the directory from counting as
+// empty. The error is the file system's.
+func Occupants(o OpenOptions) ([]string, error) {
+	names, err := o.FS.List(o.Dir)
+	if err != nil {
+		return nil, fmt.Errorf("data directory %s: %w", o.Dir, err)
+	}
+	ignore := append([]string{FileName, FileName + ".tmp"}, o.Ignore...)
+	return slices.DeleteFunc(names, func(n string) bool { return vfs.Incidental(n) || slices.Contains(ignore, n) }), nil
+}
+
+func listed(names []string) string {
+	if len(names) > 5 {
+		names = append(slices.Clone(names[:5]), "…")
+	}
+	return strings.Join(names, ", ")
+}
+
+func create(o OpenOptions, name string) (*Identity, error) {
+	names, err := Occupants(o)
+	if errors.Is(err, fs.ErrNotExist) {
+		if err = vfs.MkdirAllSync(o.FS, o.Dir); err != nil {
+			err = fmt.Errorf("data directory %s: %w", o.Dir, err)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if len(names) > 0 {
+		return nil, fmt.Errorf("%w: %s has no %s but is not empty (%s): use an empty --data-dir; "+
+			"if this one held a node's data, put its %s back", ErrForeignDir, o.Dir, FileName, listed(names), FileName)
+	}
+	dir, err := uuid.NewRandomFromReader(o.Rand)
+	if err != nil {
+		return nil, fmt.Errorf("random numbers: %w", err)
+	}
+	dir[6] = dir[6]&0x0f | dirVersion<<4
+	id := &Identity{Format: FormatVersion, Dir: dir, Node: o.Node}
+	return id, write(o.FS, name, id)
+}
+
+// Save replaces the identity on disk. It is durable when Save returns; after a crash the directory
+// has the old identity or the new one.
+func (id *Identity) Save(fsys vfs.FS, dir string) error {
+	return write(fsys, filepath.Join(dir, FileName), id)
+}
+
+func write(fsys vfs.FS, name string, id *Identity) error {
+	b, err := encodeIdentity(id)
+	if err != nil {
+		return err
+	}
+	if err := vfs.WriteFileAtomic(fsys, name, b); err != nil {
+		return fmt.Errorf("writing the node's identity: %w", err)
+	}
+	return nil
+}
+
+func encodeIdentity(id *Identity) ([]byte, error) {
+	stored := *id
+	if id.Incarnation != 0 {
+		stored.Format = recoveredFormat
+	}
+	inner, err := json.Marshal(stored)
+	if err != nil {
+		return nil, fmt.Errorf("encoding the node's identity: %w", err)
+	}
+	// Not indented: the checksum is over these bytes.
+	b, err := json.Marshal(identityFile{Identity: inner, CRC: crc32.Checksum(inner, crc32.MakeTable(crc32.Castagnoli))})
+	if err != nil {
+		return nil, fmt.Errorf("encoding the node's identity: %w", err)
+	}
+	return append(b, '\n'), nil
+}
+
+func decodeIdentity(b []byte) (*Identity, error) {
+	var f identityFile
+	if err := json.Unmarshal(b, &f); err != nil {
+		return nil, fmt.Errorf("%w: the node's identity can't be read (%w): restore the file, or give the node an empty --data-dir", ErrDamaged, err)
+	}
+	// The format comes first: another format may have another checksum.
+	var format struct {
+		Format int `json:"format"`
+	}
+	if err := json.Unmarshal(f.Identity, &format); err == nil && format.Format > recoveredFormat {
+		return nil, fmt.Errorf("%w: format %d, but this release reads formats up to %d: run the release that wrote it, or a later one", ErrNewerFormat, format.Format, recoveredFormat)
+	}
+	var id Identity
+	err := json.Unmarshal(f.Identity, &id)
+	if id.Format == recoveredFormat {
+		id.Format = FormatVersion
+	}
+	switch {
+	case crc32.Checksum(f.Identity, crc32.MakeTable(crc32.Castagnoli)) != f.CRC:
+		err = cmp.Or(err, errors.New("checksum mismatch"))
+	case err == nil:
+		err = id.check()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: the node's identity can't be trusted (%w): restore the file, or give the node an empty --data-dir", ErrDamaged, err)
+	}
+	return &id, nil
+}
+
+func (id *Identity) check() error {
+	switch {
+	case id.Format != FormatVersion:
+		return fmt.Errorf("format %d", id.Format)
+	case id.Dir == uuid.Nil || id.Node < 0:
+		return fmt.Errorf("node %d in directory %s", id.Node, id.Dir)
+	case id.ClusterID == "" && len(id.Founders) > 0:
+		return errors.New("founders without a cluster")
+	case id.ClusterID != "" && id.ClusterID != ClusterID(id.Founders):
+		return fmt.Errorf("cluster id %q is not that of its founders", id.ClusterID)
+	}
+	return nil
+}
+
+// sorted returns a copy in order of node id.
+func sorted(set []Founder) []Founder {
+	s := slices.Clone(set)
+	slices.SortFunc(s, func(a, b Founder) int { return cmp.Compare(a.Node, b.Node) })
+	return s
+}
+
+// encodeSet encodes the founders. The cluster id is the hash of these bytes.
+func encodeSet(set []Founder) []byte {
+	b := []byte("chronik cluster\x00")
+	for _, f := range sorted(set) {
+		b = binary.BigEndian.AppendUint32(b, uint32(f.Node))
+		b = append(b, f.Dir[:]...)
+	}
+	return b
+}

@@ -1,0 +1,346 @@
+package controller
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"slices"
+
+	"github.com/google/uuid"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+)
+
+// Everything that goes to disk or to another node is a frame: 4 bytes that identify it, of which
+// the last is the version of the format, the CRC-32C of the rest in big-endian order, and a
+// protobuf message.
+const (
+	magicBatch = "CMB\x01"
+	magicImage = "CMI\x01"
+	// magicSecuredImage begins an image with users or ACLs. Nodes that do not know these would drop
+	// them, so they must refuse the image.
+	magicSecuredImage = "CMI\x02"
+	magicCall         = "CMC\x01"
+	frameHead         = 8
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+func seal(magic string, m proto.Message) ([]byte, error) {
+	o := proto.MarshalOptions{Deterministic: true}
+	b := make([]byte, frameHead, frameHead+o.Size(m))
+	copy(b, magic)
+	b, err := o.MarshalAppend(b, m)
+	if err != nil {
+		return nil, fmt.Errorf("encoding metadata: %w", err)
+	}
+	putCRC(b)
+	return b, nil
+}
+
+func unseal(magic, what string, b []byte, m proto.Message) error {
+	switch {
+	case len(b) < frameHead:
+		return &CorruptError{What: what, Reason: fmt.Sprintf("%d bytes are too few", len(b))}
+	case string(b[:3]) != magic[:3]:
+		return &CorruptError{What: what, Reason: fmt.Sprintf("begins with %q", b[:4])}
+	case b[3] != magic[3]:
+		return &CorruptError{What: what, Reason: fmt.Sprintf("format %d, this version reads %d: it was written by another version of Chronik", b[3], magic[3])}
+	case binary.BigEndian.Uint32(b[4:]) != crc32.Checksum(b[frameHead:], castagnoli):
+		return &CorruptError{What: what, Reason: "checksum mismatch"}
+	}
+	if err := proto.Unmarshal(b[frameHead:], m); err != nil {
+		return &CorruptError{What: what, Reason: "not readable", Err: err}
+	}
+	return nil
+}
+
+// EncodeImage encodes an image for snapshots and checkpoints. Equal images give equal bytes.
+func EncodeImage(img *metadata.Image) ([]byte, error) {
+	out := &controllerpb.Image{
+		ClusterId: img.ClusterID, Index: img.Index, Incarnation: img.Incarnation, SchemaFloor: img.SchemaFloor,
+		BucketClaimed: img.Bucket.Claimed, Restored: img.Bucket.Restored, EarlierGroups: img.Bucket.EarlierGroups,
+		NextGroup: img.NextGroup, NextReplica: img.NextReplica, NextProducerId: img.NextProducerID, MinVersion: img.MinVersion,
+	}
+	for _, id := range slices.Sorted(maps.Keys(img.Nodes)) {
+		out.Nodes = append(out.Nodes, nodeProto(img.Nodes[id]))
+	}
+	dirs := dirTable{at: map[uuid.UUID]uint32{}}
+	for _, name := range slices.Sorted(img.Topics.Keys()) {
+		out.Topics = append(out.Topics, topicProto(img.Topics.At(name), &dirs))
+	}
+	out.Dirs = dirs.list
+	for _, group := range slices.Sorted(img.GroupConfigs.Keys()) {
+		out.Groups = append(out.Groups, &controllerpb.Image_GroupConfigs{Group: group, Configs: configsProto(img.GroupConfigs.At(group))})
+	}
+	for _, node := range slices.Sorted(maps.Keys(img.BrokerConfigs)) {
+		out.Brokers = append(out.Brokers, &controllerpb.Image_BrokerConfigs{Node: node, Configs: configsProto(img.BrokerConfigs[node])})
+	}
+	for _, r := range img.Requests {
+		out.Requests = append(out.Requests, &controllerpb.Image_Request{Id: r.ID[:], Done: r.Done})
+	}
+	for _, dir := range img.Retired {
+		out.Retired = append(out.Retired, dir[:])
+	}
+	if len(img.Links) > 0 {
+		out.Links = linkJSON(&img.Links)
+	}
+	if !img.Secured() {
+		return seal(magicImage, out)
+	}
+	securityProto(img, out)
+	return seal(magicSecuredImage, out)
+}
+
+// dirTable numbers data directories in order of first use, so that the 16 bytes of a directory's id
+// are written once, and not for each replica.
+type dirTable struct {
+	at   map[uuid.UUID]uint32
+	list [][]byte
+}
+
+func (d *dirTable) index(dir uuid.UUID) uint32 {
+	i, ok := d.at[dir]
+	if !ok {
+		i = uint32(len(d.list))
+		d.at[dir] = i
+		d.list = append(d.list, dir[:])
+	}
+	return i
+}
+
+func topicProto(t *metadata.Topic, dirs *dirTable) *controllerpb.Image_Topic {
+	pt := &controllerpb.Image_Topic{
+		Name: t.Name, Id: t.ID[:], Internal: t.Internal, Configs: configsProto(t.Configs), Origin: originProto(t.Origin), Mirror: linkJSON(t.Mirror),
+		Partitions: make([]*controllerpb.Image_Partition, len(t.Partitions)),
+	}
+	for i, p := range t.Partitions {
+		pp := &controllerpb.Image_Partition{Group: p.Group, Founders: p.Founders, Recovery: recoveryProto(p.Recovery), Wanted: p.Wanted}
+		own := false // a replica has its own log id
+		for _, r := range p.All() {
+			pp.Replicas = append(pp.Replicas, r.ID)
+			pp.Nodes = append(pp.Nodes, r.Node)
+			pp.Dirs = append(pp.Dirs, dirs.index(r.Dir))
+			pp.Logs = append(pp.Logs, r.Log)
+			own = own || r.Log != 0
+		}
+		if !own {
+			pp.Logs = nil
+		}
+		if c := p.Change; c != nil {
+			pp.Adding, pp.Target, pp.Lost, pp.Number = int32(len(c.Adding)), c.Target, c.Lost, c.Number
+		}
+		pt.Partitions[i] = pp
+	}
+	return pt
+}
+
+// DecodeImage reads an image that EncodeImage has written. The error is a *CorruptError.
+func DecodeImage(b []byte) (*metadata.Image, error) {
+	var in controllerpb.Image
+	magic := magicImage
+	if bytes.HasPrefix(b, []byte(magicSecuredImage)) {
+		magic = magicSecuredImage
+	}
+	if err := unseal(magic, "image", b, &in); err != nil {
+		return nil, err
+	}
+	img, err := imageFromProto(&in)
+	if err != nil {
+		return nil, &CorruptError{What: "image", Index: in.Index, Reason: "inconsistent", Err: err}
+	}
+	return img, nil
+}
+
+func imageFromProto(in *controllerpb.Image) (*metadata.Image, error) {
+	img := metadata.Empty()
+	img.ClusterID, img.Index = in.ClusterId, in.Index
+	img.Bucket = metadata.Bucket{Claimed: in.BucketClaimed, Restored: in.Restored, EarlierGroups: in.EarlierGroups}
+	img.NextGroup, img.NextReplica, img.NextProducerID = in.NextGroup, in.NextReplica, in.NextProducerId
+	img.MinVersion = in.MinVersion
+	img.Incarnation, img.SchemaFloor = in.Incarnation, in.SchemaFloor
+	if img.NextGroup <= metadata.MetadataGroup || img.NextReplica == 0 || img.NextProducerID < 0 {
+		return nil, fmt.Errorf("next ids %d, %d, %d", img.NextGroup, img.NextReplica, img.NextProducerID)
+	}
+	for _, pn := range in.Nodes {
+		n, err := nodeFromProto(pn)
+		if err != nil {
+			return nil, err
+		}
+		if img.Nodes[n.ID] != nil || n.MetadataReplica >= img.NextReplica {
+			return nil, fmt.Errorf("node %d twice, or with metadata replica %d of %d", n.ID, n.MetadataReplica, img.NextReplica)
+		}
+		img.Nodes[n.ID] = n
+	}
+	dirs := make([]uuid.UUID, len(in.Dirs))
+	for i, d := range in.Dirs {
+		var err error
+		if dirs[i], err = uuid.FromBytes(d); err != nil {
+			return nil, fmt.Errorf("directory %d: %w", i, err)
+		}
+	}
+	for _, pb := range in.Brokers {
+		if img.BrokerConfigs[pb.Node] != nil || len(pb.Configs) == 0 {
+			return nil, fmt.Errorf("configuration of node %d twice or empty", pb.Node)
+		}
+		img.BrokerConfigs[pb.Node] = configsFromProto(pb.Configs)
+	}
+	for _, pr := range in.Requests {
+		id, err := uuid.FromBytes(pr.Id)
+		if err != nil {
+			return nil, fmt.Errorf("request: %w", err)
+		}
+		img.Requests = append(img.Requests, metadata.RequestMark{ID: id, Done: pr.Done})
+	}
+	for _, raw := range in.Retired {
+		dir, err := uuid.FromBytes(raw)
+		if err != nil {
+			return nil, fmt.Errorf("directory of a removed node: %w", err)
+		}
+		img.Retired = append(img.Retired, dir)
+	}
+	if err := cmp.Or(securityFromProto(img, in), fromLinkJSON(in.Links, &img.Links)); err != nil {
+		return nil, err
+	}
+	b := metadata.NewBuilder(img)
+	for _, pg := range in.Groups {
+		if pg.Group == "" || b.GroupConfigs(pg.Group) != nil || len(pg.Configs) == 0 {
+			return nil, fmt.Errorf("configuration of group %q twice or empty", pg.Group)
+		}
+		b.PutGroupConfigs(pg.Group, configsFromProto(pg.Configs))
+	}
+	raftGroups := map[uint64]bool{}
+	for _, pt := range in.Topics {
+		if err := putTopic(b, raftGroups, pt, dirs); err != nil {
+			return nil, fmt.Errorf("topic %q: %w", pt.Name, err)
+		}
+	}
+	return b.Build(), nil
+}
+
+// putTopic adds a topic to b. raftGroups are those of the topics before it, and gets its own.
+func putTopic(b *metadata.Builder, raftGroups map[uint64]bool, pt *controllerpb.Image_Topic, dirs []uuid.UUID) error {
+	id, err := uuid.FromBytes(pt.Id)
+	if err != nil {
+		return err
+	}
+	if pt.Name == "" || id == uuid.Nil || b.Topic(pt.Name) != nil || b.TopicByID(id) != nil || len(pt.Partitions) == 0 {
+		return fmt.Errorf("no name or partitions, or its name or id %s is there twice", id)
+	}
+	t := &metadata.Topic{
+		Name: pt.Name, ID: id, Internal: pt.Internal, Configs: configsFromProto(pt.Configs), Origin: originFromProto(pt.Origin),
+		Partitions: make([]*metadata.Partition, len(pt.Partitions)),
+	}
+	if err := fromLinkJSON(pt.Mirror, &t.Mirror); err != nil {
+		return err
+	}
+	for i, pp := range pt.Partitions {
+		if len(pp.Replicas) == 0 || len(pp.Nodes) != len(pp.Replicas) || len(pp.Dirs) != len(pp.Replicas) {
+			return fmt.Errorf("partition %d has %d replicas on %d nodes in %d directories", i, len(pp.Replicas), len(pp.Nodes), len(pp.Dirs))
+		}
+		if raftGroups[pp.Group] || pp.Group <= metadata.MetadataGroup || pp.Group >= b.NextGroup() {
+			return fmt.Errorf("partition %d has group %d, which is another's or not handed out", i, pp.Group)
+		}
+		p, err := partitionFromProto(b, pp, dirs)
+		if err != nil {
+			return fmt.Errorf("partition %d: %w", i, err)
+		}
+		p.Index = int32(i)
+		t.Partitions[i], raftGroups[p.Group] = p, true
+	}
+	b.PutTopic(t)
+	return nil
+}
+
+func partitionFromProto(b *metadata.Builder, pp *controllerpb.Image_Partition, dirs []uuid.UUID) (*metadata.Partition, error) {
+	all := make([]metadata.Replica, len(pp.Replicas))
+	for j := range all {
+		if int(pp.Dirs[j]) >= len(dirs) || pp.Replicas[j] == 0 || pp.Replicas[j] >= b.NextReplica() {
+			return nil, fmt.Errorf("replica %d in directory %d of %d", pp.Replicas[j], pp.Dirs[j], len(dirs))
+		}
+		all[j] = metadata.Replica{ID: pp.Replicas[j], Node: pp.Nodes[j], Dir: dirs[pp.Dirs[j]]}
+	}
+	if len(pp.Logs) != 0 && len(pp.Logs) != len(all) {
+		return nil, fmt.Errorf("%d logs of %d replicas", len(pp.Logs), len(all))
+	}
+	for j, id := range pp.Logs {
+		if id >= b.NextGroup() {
+			return nil, fmt.Errorf("replica %d has log %d, which is not handed out", all[j].ID, id)
+		}
+		all[j].Log = id
+	}
+	p := &metadata.Partition{Group: pp.Group, Replicas: all, Founders: pp.Founders, Recovery: recoveryFromProto(pp.Recovery), Wanted: pp.Wanted}
+	if len(pp.Target) == 0 {
+		if pp.Adding != 0 || len(pp.Lost) != 0 || pp.Number != 0 {
+			return nil, fmt.Errorf("a change of replicas without a target")
+		}
+		return p, nil
+	}
+	n := len(all) - int(pp.Adding)
+	if pp.Adding < 0 || n < 1 {
+		return nil, fmt.Errorf("%d of %d replicas are being added", pp.Adding, len(all))
+	}
+	p.Replicas = all[:n:n]
+	p.Change = &metadata.Change{Adding: all[n:], Target: pp.Target, Lost: pp.Lost, Number: pp.Number}
+	for _, id := range slices.Concat(pp.Target, pp.Lost) {
+		if _, ok := p.Replica(id); !ok {
+			return nil, fmt.Errorf("a change of replicas concerns %d, which is none of them", id)
+		}
+	}
+	return p, nil
+}
+
+func nodeProto(n *metadata.Node) *controllerpb.Node {
+	return &controllerpb.Node{
+		Id: n.ID, Dir: n.Dir[:], KafkaHost: n.KafkaHost, KafkaPort: n.KafkaPort, RaftAddr: n.RaftAddr, Rack: n.Rack,
+		MetadataReplica: n.MetadataReplica, Voter: n.Voter, Version: n.Version, Endpoints: endpointsProto(n.Endpoints),
+	}
+}
+
+func nodeFromProto(n *controllerpb.Node) (*metadata.Node, error) {
+	if n == nil {
+		return nil, fmt.Errorf("node missing")
+	}
+	dir, err := uuid.FromBytes(n.Dir)
+	if err != nil || dir == uuid.Nil || n.Id < 0 {
+		return nil, fmt.Errorf("node %d has data directory %x: %w", n.Id, n.Dir, cmp.Or(err, fmt.Errorf("not an identity")))
+	}
+	return &metadata.Node{
+		ID: n.Id, Dir: dir, KafkaHost: n.KafkaHost, KafkaPort: n.KafkaPort, RaftAddr: n.RaftAddr, Rack: n.Rack,
+		MetadataReplica: n.MetadataReplica, Voter: n.Voter, Version: n.Version, Endpoints: endpointsFromProto(n.Endpoints),
+	}, nil
+}
+
+func configsProto(m map[string]string) []*controllerpb.Config {
+	if len(m) == 0 {
+		return nil
+	}
+	out := make([]*controllerpb.Config, 0, len(m))
+	for _, k := range slices.Sorted(maps.Keys(m)) {
+		out = append(out, &controllerpb.Config{Name: k, Value: m[k]})
+	}
+	return out
+}
+
+// configsFromProto returns nil if there are no configs. If a name occurs twice, the last value
+// counts.
+func configsFromProto(in []*controllerpb.Config) map[string]string {
+	if len(in) == 0 {
+		return nil
+	}
+	m := make(map[string]string, len(in))
+	for _, c := range in {
+		m[c.Name] = c.Value
+	}
+	return m
+}
+
+// putCRC writes the checksum of a frame.
+func putCRC(frame []byte) {
+	binary.BigEndian.PutUint32(frame[4:], crc32.Checksum(frame[frameHead:], castagnoli))
+}

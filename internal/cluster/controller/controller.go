@@ -1,0 +1,265 @@
+// Package controller decides which topics, partitions, nodes and configurations the cluster has. It
+// decides on the leader of the metadata group, and applies the decisions to the cluster image on
+// every node.
+//
+// A request takes these steps:
+//
+//  1. A method of Controller, called on any node, sends the request to the leader (ask.go).
+//  2. There it waits in a queue until a quorum has confirmed that the leader still leads. Then Step
+//     decides it from the current image (queue.go, decision.go).
+//  3. The decisions go into the metadata log as one batch of commands, which is valid for exactly
+//     that image. There is one such batch at a time.
+//  4. Every replica applies the batch (apply.go), or refuses it if the image has changed in
+//     between; then the leader decides again.
+//  5. With a command, the image also remembers the request (metadata.RequestMark). If the answer is
+//     lost, the request can be sent to the next leader, which does not carry it out a second time.
+package controller
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/defaults"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+)
+
+// Method is the number of the calls between controllers, for transport.Client.Call and HandleCall.
+const Method uint16 = 0x0301
+
+// Group is the local replica of the metadata group: *multiraft.Replica.
+type Group interface {
+	Enqueue(p multiraft.Proposal)
+	// ReadIndex calls done with nil once everything that was committed before the call is applied
+	// here. It works on the leader only.
+	ReadIndex(done func(error))
+	Status() multiraft.Status
+}
+
+// Membership changes the metadata group's members: *multiraft.Replica on the leader.
+type Membership interface {
+	// AddLearner adds a replica that receives the log and does not vote, and returns once this is
+	// committed. Adding a learner again changes nothing.
+	AddLearner(ctx context.Context, replica uint64, node int32) error
+	// Confirm calls done with nil once everything in the leader's log is committed and applied.
+	Confirm(done func(error))
+	// Configuration calls done with the present members. It works on the leader only.
+	Configuration(done func(multiraft.Configuration, error))
+}
+
+// Caller asks another node: *transport.Client.
+type Caller interface {
+	Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error)
+}
+
+// Limits bound the size of requests and of the metadata that they create. Zero selects the default.
+type Limits struct {
+	// Items is how many topics, partitions or resources a request may name. Default 20,000.
+	Items int
+	// PartitionsPerTopic is how many partitions a topic may have. Default 10,000.
+	PartitionsPerTopic int
+	// Partitions is how many partitions the cluster may have. Internal topics may exceed it.
+	// Default 200,000.
+	Partitions int
+	// ConfiguredGroups is how many consumer groups may have configurations of their own. Default
+	// 10,000.
+	ConfiguredGroups int
+	// Users is how many users the cluster may have, ACLs how many access control lists, and Quotas
+	// how many entities with quotas. Default 100,000 each.
+	Users, ACLs, Quotas int
+	// Queue is how many requests may wait on the leader. Default 4,096.
+	Queue int
+	// CommandBytes is the size at which a batch of commands is full. The rest goes into the next
+	// one. Default 8 MiB.
+	CommandBytes int
+	// ImageBytes is the size of the encoded image above which clients can't add to it. A snapshot
+	// must fit into one message, also after the last addition. Default 48 MiB.
+	ImageBytes int
+}
+
+// Config configures a Controller.
+type Config struct {
+	NodeID  int32
+	Machine *StateMachine
+	// Caller reaches other nodes; nil on a single node.
+	Caller Caller
+	// Peers returns the nodes to ask for the leader when the local replica does not know it. Nil
+	// asks the nodes of the image.
+	Peers func() []int32
+	// Live returns the nodes that can be reached now, this one included. New replicas go to them
+	// first, and preferred leaders to them only. Nil assumes that all nodes can be reached.
+	Live func() []int32
+	// Current returns which of these nodes are not known to run this release or a later one.
+	// Commands that the release before can't read wait until there are none. Nil means that all do.
+	Current func(nodes []int32) (others []int32)
+	// TakesZero returns whether every node is known to take a node with id 0, which the release
+	// before can't connect to. Nil means that all do.
+	TakesZero func() bool
+	// WideBounds returns whether every node is known to follow config.Def.InForce. Nil means that
+	// all do.
+	WideBounds func() bool
+	// Version is the newest version of the protocol between nodes that this node speaks.
+	// PeerVersion returns the one in use with a node, 0 while it is not connected. It may be nil.
+	Version     uint32
+	PeerVersion func(node int32) uint32
+	// Learned is called with all nodes of the cluster, as of a metadata index above this node's.
+	// This node can't follow or elect a leader that it does not know, and would get no newer
+	// metadata. Learned must not block. May be nil.
+	Learned func(index uint64, nodes []*metadata.Node)
+	// ConfirmWithout asks Raft groups to confirm a majority without the replicas, by Raft group, in
+	// a node's directory. It returns those that have not, ascending. It fails if the directory is
+	// connected, with ErrNodeIdentity if it answers. With nil no directory is ever replaced.
+	ConfirmWithout func(ctx context.Context, n *metadata.Node, replicas map[uint64]uint64) (needed []uint64, err error)
+	// Room returns how many replicas of partitions a node has memory for. All nodes are taken to be
+	// like this one. Nil sets no bound.
+	Room func() int
+	// MostReplicas is how many partition replicas a node can open. Requests that would move more
+	// replicas to a node are refused. 0 sets no bound.
+	MostReplicas int
+	// Defaults returns the partition count and replication factor of topics that ask for -1.
+	Defaults func() (partitions int32, replicationFactor int16)
+	// StaticConfigs are the broker configs that this node was started with, by Kafka's names.
+	StaticConfigs map[string]string
+	Clock         clock.Clock
+	Logger        *slog.Logger
+	Limits        Limits
+	// Settling is for how long the nodes that can be reached must be the same before partitions
+	// move for balance. Default 10 s.
+	Settling time.Duration
+	// ManualMovePause is how long automatic balancing pauses after an operator starts a
+	// reassignment. Default 10 min.
+	ManualMovePause time.Duration
+	// Timeout bounds a request whose context has no deadline. Default 30 s.
+	Timeout time.Duration
+}
+
+// Controller decides on the leader and asks the leader elsewhere. Its methods are safe for
+// concurrent use.
+type Controller struct {
+	// Directories has the nodes that wait with a new data directory.
+	Directories Directories
+
+	cfg     Config
+	machine *StateMachine
+	log     *slog.Logger
+	group   atomic.Pointer[groupRef]
+	hint    atomic.Int32 // the node that led when last heard of, or -1
+
+	mu      sync.Mutex
+	queue   []*request
+	pending *pending // nil: the log owes no answer
+	closed  bool
+
+	answers lastAnswers // Step alone uses them
+
+	orderedAt atomic.Int64 // when a client has last ordered moves, in ns since 1970
+
+	// The goroutine that calls Grow and Balance alone uses these.
+	growth    growth
+	balancing balancing
+
+	wake    chan struct{} // there may be something for Step to do
+	stop    chan struct{}
+	stopped clock.Group
+}
+
+type groupRef struct {
+	Group
+	Membership
+}
+
+// New returns a Controller. It accepts requests at once, but they wait, within their contexts,
+// until SetGroup and Start are called.
+func New(cfg Config) (*Controller, error) {
+	if cfg.Machine == nil || cfg.Clock == nil || cfg.Defaults == nil {
+		return nil, errors.New("controller: Machine, Clock and Defaults are needed")
+	}
+	if cfg.Logger == nil {
+		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
+	l := &cfg.Limits
+	defaults.Set(&l.Items, 20_000)
+	defaults.Set(&l.PartitionsPerTopic, 10_000)
+	defaults.Set(&l.Partitions, 200_000)
+	defaults.Set(&l.ConfiguredGroups, 10_000)
+	defaults.Set(&l.Users, 100_000)
+	defaults.Set(&l.ACLs, 100_000)
+	defaults.Set(&l.Quotas, 100_000)
+	defaults.Set(&l.Queue, 4096)
+	defaults.Set(&l.CommandBytes, 8<<20)
+	defaults.Set(&l.ImageBytes, 48<<20)
+	defaults.Set(&cfg.Settling, 10*time.Second)
+	defaults.Set(&cfg.ManualMovePause, 10*time.Minute)
+	defaults.Set(&cfg.Timeout, 30*time.Second)
+	c := &Controller{cfg: cfg, machine: cfg.Machine, log: cfg.Logger, wake: make(chan struct{}, 1), stop: make(chan struct{}), stopped: clock.Group{Clock: cfg.Clock}}
+	c.Directories = Directories{c: c, claims: map[int32]claim{}}
+	c.hint.Store(-1)
+	c.machine.watches.onLeadership(c.signal)
+	return c, nil
+}
+
+// SetGroup gives the controller the local replica of the metadata group. A node that joins does not
+// have one before it is registered. m may be nil in a cluster that takes no further nodes.
+func (c *Controller) SetGroup(g Group, m Membership) {
+	c.group.Store(&groupRef{Group: g, Membership: m})
+	c.signal()
+}
+
+// status returns the status of the local replica, or one without a leader if there is no replica.
+func (c *Controller) status() multiraft.Status {
+	if g := c.group.Load(); g != nil {
+		return g.Status()
+	}
+	return multiraft.Status{LeaderNode: -1}
+}
+
+// signal wakes the goroutine that calls Step.
+func (c *Controller) signal() {
+	select {
+	case c.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Start runs Step on a goroutine of the controller's own, until Close.
+func (c *Controller) Start() {
+	c.stopped.Go(func() {
+		for {
+			for c.Step() {
+			}
+			if clock.Select(c.cfg.Clock, c.wake, c.stop) == 1 {
+				return
+			}
+		}
+	})
+}
+
+// Close fails all requests and waits for the controller's goroutine: with ErrClosed those that were
+// not given to the log, with an unknown outcome those that were. It may be called twice.
+func (c *Controller) Close() error {
+	c.mu.Lock()
+	first := !c.closed
+	c.closed = true
+	queue := c.queue
+	c.queue = nil
+	var proposed []*request
+	if p := c.pending; p != nil && p.batch == nil {
+		queue = slices.Concat(p.requests, queue)
+	} else if p != nil {
+		proposed = p.requests
+	}
+	c.mu.Unlock()
+	if first {
+		close(c.stop)
+		finishAll(queue, ErrClosed)
+		finishAll(proposed, unknownOutcome(ErrClosed))
+	}
+	c.stopped.Wait()
+	return nil
+}

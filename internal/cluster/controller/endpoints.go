@@ -1,0 +1,41 @@
+package controller
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+)
+
+// kindsEndpoint is the name of an additional last endpoint, whose host lists the kinds of the
+// others. No listener can have this name. Releases up to ca231d9d would drop a new field from
+// registrations and snapshots, so that the nodes' images would differ. They keep an endpoint.
+const kindsEndpoint = "(kinds)"
+
+// endpointsProto encodes the endpoints of a node. A node with MaxEndpoints must name no kinds,
+// because earlier releases would count one endpoint too many.
+func endpointsProto(endpoints []metadata.Endpoint) (out []*controllerpb.Endpoint) {
+	var kinds []string
+	for _, e := range endpoints {
+		out = append(out, &controllerpb.Endpoint{Listener: e.Listener, Host: e.Host, Port: e.Port})
+		kinds = append(kinds, e.Kind)
+	}
+	if slices.ContainsFunc(kinds, func(k string) bool { return k != "" }) {
+		out = append(out, &controllerpb.Endpoint{Listener: kindsEndpoint, Host: strings.Join(kinds, ","), Port: 1})
+	}
+	return out
+}
+
+func endpointsFromProto(endpoints []*controllerpb.Endpoint) (out []metadata.Endpoint) {
+	for _, e := range endpoints {
+		if e.Listener != kindsEndpoint {
+			out = append(out, metadata.Endpoint{Listener: e.Listener, Host: e.Host, Port: e.Port})
+			continue
+		}
+		for i, kind := range strings.SplitN(e.Host, ",", len(out)) {
+			out[i].Kind = kind
+		}
+	}
+	return out
+}

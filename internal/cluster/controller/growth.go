@@ -1,0 +1,238 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+)
+
+// A cluster that one node has founded must not depend on that node for ever. So once others have
+// joined, the leader gives them votes on the metadata, and replicas of the topics that consumer
+// groups and transactions need. A voter that stays away gives its vote to a node without one.
+
+// voterAbsence is how long a voter may be away until another node gets its vote.
+const voterAbsence = 5 * time.Minute
+
+// Voters returns how many of a cluster's nodes vote on the metadata: enough to survive failures,
+// and few enough for fast commits.
+func Voters(nodes int) int {
+	switch {
+	case nodes >= 5:
+		return 5
+	case nodes == 4:
+		return 3 // four voters survive no more failures than three
+	}
+	return nodes
+}
+
+// growth is the leader's state between two calls of Grow, which alone uses it.
+type growth struct {
+	away map[int32]time.Time // since when nodes can't be reached
+}
+
+// Grow takes the next step if the cluster's own data should be on other nodes, and this node leads.
+// It is to be called every few seconds, by one goroutine. factors says how many replicas the
+// partitions of internal topics should have; there is at most one on each node. Grow also gives
+// these topics a cleanup.policy if they have none, and recovered partitions their replicas.
+func (c *Controller) Grow(ctx context.Context, factors map[string]int) error {
+	if !c.status().Ready || c.cfg.Live == nil {
+		c.growth.away = nil // another leader may have seen these nodes since
+		return nil
+	}
+	restorePolicies(ctx, c, slices.Sorted(maps.Keys(factors)))
+	img := c.machine.Image()
+	live := slices.DeleteFunc(slices.Clone(c.cfg.Live()), func(id int32) bool { return Drains(img.BrokerConfigs[id]) }) // a node that is drained gets nothing new
+	var refused error                                                                                                   // a refused change of the voters does not hold up the topics
+	if nodes := c.growth.voters(img, live, c.cfg.Clock.Now()); nodes != nil {
+		ans, err := c.decideOwn(ctx, img, &controllerpb.Ask{What: &controllerpb.Ask_SetVoters{SetVoters: &controllerpb.SetVoters{Nodes: nodes}}})
+		if err != nil {
+			return err
+		}
+		if refused = fromProto(ans.Items[0].Error); refused == nil {
+			return nil
+		}
+	}
+	for _, topic := range slices.Sorted(maps.Keys(factors)) {
+		for _, r := range c.reassignOwn(ctx, img, c.moreReplicas(img, topic, min(factors[topic], len(live)))) {
+			if r.Err != nil {
+				return fmt.Errorf("more replicas for %s: %w", topic, r.Err)
+			}
+		}
+	}
+	return cmp.Or(regrow(ctx, c, len(live)), refused)
+}
+
+// restorePolicies turns compaction on for internal topics without a cleanup.policy, which earlier
+// releases allowed. The change is empty, and configUpdate adds the policy. So a policy that an
+// operator sets at the same time stays. A change that fails is tried again with the next call.
+func restorePolicies(ctx context.Context, c *Controller, topics []string) {
+	for _, name := range topics {
+		t := c.machine.Image().Topics.At(name)
+		if t == nil {
+			continue
+		}
+		if _, named := t.Configs["cleanup.policy"]; named {
+			continue
+		}
+		if c.AlterConfigs(ctx, []ConfigChange{{Resource: Resource{ResourceTopic, name}}}, false)[0].Err == nil {
+			c.log.Warn("an internal topic had no cleanup.policy, and is compacted from now on", "topic", name)
+		}
+	}
+}
+
+// voters returns the nodes that should vote on the metadata, or nil if these are the ones that do.
+func (g *growth) voters(img *metadata.Image, live []int32, now time.Time) []int32 {
+	if g.away == nil {
+		g.away = map[int32]time.Time{}
+	}
+	maps.DeleteFunc(g.away, func(id int32, _ time.Time) bool { return img.Nodes[id] == nil })
+	var voters, others []*metadata.Node // the others can be reached
+	for _, n := range img.Nodes {
+		up := slices.Contains(live, n.ID)
+		if up || Drains(img.BrokerConfigs[n.ID]) {
+			delete(g.away, n.ID)
+		} else if _, known := g.away[n.ID]; !known {
+			g.away[n.ID] = now
+		}
+		if n.Voter {
+			voters = append(voters, n)
+		} else if up {
+			others = append(others, n)
+		}
+	}
+	byID := func(a, b *metadata.Node) int { return cmp.Compare(a.ID, b.ID) }
+	slices.SortFunc(voters, byID)
+	slices.SortFunc(others, byID)
+	if len(voters) == 2 && len(others) == 0 {
+		// One of two voters can't be removed, because the other is no majority once it has stopped.
+		for i, n := range voters {
+			if stays := voters[1-i].ID; Drains(img.BrokerConfigs[n.ID]) && slices.Contains(live, stays) {
+				return []int32{stays}
+			}
+		}
+	}
+	keep := slices.Clone(voters)
+	most := Voters(len(img.Nodes))
+	if most < 3 {
+		most = len(voters) // two voters survive fewer failures than one
+	} else if len(voters)%2 == 1 {
+		most = min(most, len(voters)+len(others)/2*2) // an odd number of voters grows in pairs
+	}
+	if len(keep) >= most && len(others) > 0 {
+		gone := slices.IndexFunc(keep, func(n *metadata.Node) bool {
+			since, away := g.away[n.ID]
+			return away && now.Sub(since) >= voterAbsence || Drains(img.BrokerConfigs[n.ID])
+		})
+		if gone >= 0 {
+			keep = slices.Delete(keep, gone, gone+1)
+		}
+	}
+	if len(keep) >= most || len(others) == 0 {
+		return nil
+	}
+	for len(keep) < most && len(others) > 0 {
+		i := inNewRack(keep, others)
+		keep, others = append(keep, others[i]), slices.Delete(others, i, i+1)
+	}
+	out := make([]int32, len(keep))
+	for i, n := range keep {
+		out[i] = n.ID
+	}
+	slices.Sort(out)
+	return out
+}
+
+// inNewRack returns the index of the node in whose rack the fewest of those are that were chosen.
+func inNewRack(chosen, from []*metadata.Node) (best int) {
+	in := func(rack string) (n int) {
+		for _, c := range chosen {
+			if c.Rack == rack {
+				n++
+			}
+		}
+		return n
+	}
+	for i, n := range from {
+		if in(n.Rack) < in(from[best].Rack) {
+			best = i
+		}
+	}
+	return best
+}
+
+// moreReplicas returns the reassignments that give each partition of a topic want replicas, as far
+// as there are nodes for them. Those that it has stay.
+func (c *Controller) moreReplicas(img *metadata.Image, topic string, want int) (moves []Reassignment) {
+	t := img.Topics.At(topic)
+	if t == nil {
+		return nil
+	}
+	var places *placer // rarely needed
+	for _, p := range t.Partitions {
+		if p.Change != nil || len(p.Replicas) >= want {
+			continue
+		}
+		if places == nil {
+			places = newRound(c, img).placer()
+		}
+		if nodes := places.extend(p.Nodes(), want, int(p.Index)); len(nodes) > len(p.Replicas) {
+			moves = append(moves, Reassignment{Topic: topic, Partition: p.Index, Nodes: nodes})
+		}
+	}
+	return moves
+}
+
+func (r *round) setVoters(d *decision, op *controllerpb.SetVoters) *controllerpb.Command {
+	d.next = 1
+	item := &controllerpb.Item{}
+	d.ans.Items[0] = item
+	// A leader without a vote in the image has lost it by such a change. So the command is in use
+	// already, and a node that is down must not keep the vote because its release is unknown.
+	self := r.b.Node(r.c.cfg.NodeID)
+	if err := r.refuseOlder("changes of the metadata's voters"); err != nil && (self == nil || self.Voter) {
+		item.Error = err.proto()
+		return nil
+	}
+	for _, id := range op.Nodes {
+		if r.b.Node(id) == nil {
+			item.Error = refuse(ErrUnknownNode, "node %d is not registered", id).proto()
+			return nil
+		}
+	}
+	if len(op.Nodes) == 0 {
+		item.Error = refuse(ErrInvalidRequest, "at least one node has to vote on the metadata").proto()
+		return nil
+	}
+	r.c.log.Info("the metadata's voters change", "nodes", op.Nodes)
+	cmd := &controllerpb.Command{Op: &controllerpb.Command_SetVoters{SetVoters: op}}
+	r.bytes += proto.Size(cmd)
+	return cmd
+}
+
+func applySetVoters(b *metadata.Builder, op *controllerpb.SetVoters) (refusal, damage error) {
+	for _, id := range op.Nodes {
+		if b.Node(id) == nil {
+			return fmt.Errorf("%w: node %d is not registered", errStale, id), nil
+		}
+	}
+	var changed []*metadata.Node
+	b.EachNode(func(n *metadata.Node) {
+		if votes := slices.Contains(op.Nodes, n.ID); votes != n.Voter {
+			next := *n
+			next.Voter = votes
+			changed = append(changed, &next)
+		}
+	})
+	for _, n := range changed {
+		b.PutNode(n)
+	}
+	return nil, nil
+}

@@ -1,0 +1,85 @@
+package controller
+
+import (
+	"context"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
+)
+
+// Reassignment says which nodes should hold a partition.
+type Reassignment struct {
+	Topic     string
+	Partition int32
+	// Nodes should hold the partition's replicas, the preferred leader first.
+	Nodes []int32
+	// Cancel, instead of Nodes, returns the partition to the replicas that it had before the
+	// current change.
+	Cancel bool
+}
+
+// ReassignResult is the result of a Reassignment. Results are in the order of the request.
+type ReassignResult struct {
+	// Index is that of the first image with the change.
+	Index uint64
+	Err   error
+}
+
+// Reassign starts to move partitions to other nodes, or cancels moves. Each partition is decided by
+// itself. It does not wait for the moves: in the image, partitions that are moving have a Change.
+// keepFactor refuses changes of the number of replicas. It may be called on any node.
+func (c *Controller) Reassign(ctx context.Context, all []Reassignment, keepFactor bool) []ReassignResult {
+	return reassign(ctx, all, keepFactor, c.ask)
+}
+
+// reassign is Reassign. It makes the request with ask.
+func reassign(ctx context.Context, all []Reassignment, keepFactor bool, ask func(context.Context, *controllerpb.Ask, int) (*controllerpb.Answer, error)) []ReassignResult {
+	moves := &controllerpb.AskReassign{KeepReplicationFactor: keepFactor}
+	for _, r := range all {
+		moves.Partitions = append(moves.Partitions, &controllerpb.AskReassign_Partition{Topic: r.Topic, Partition: r.Partition, Nodes: r.Nodes, Cancel: r.Cancel})
+	}
+	ans, err := ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_Reassign{Reassign: moves}}, len(all))
+	out := make([]ReassignResult, len(all))
+	for i := range out {
+		out[i].Err = err
+		if err == nil {
+			out[i] = ReassignResult{Index: ans.Index, Err: fromProto(ans.Items[i].Error)}
+		}
+	}
+	return out
+}
+
+// ReplaceReplica replaces a replica whose log is damaged or gone by a new one on the same node,
+// which starts empty and catches up from the others. It returns once this is decided; the node
+// drops the old replica as soon as it has the image. If the other replicas have no sound majority,
+// nothing is done, and the error matches ErrNoQuorum. Replacing a replica again is not an error. It
+// may be called on any node. confirmed says that a quorum has confirmed an undamaged leader of the
+// Raft group since the replica was fenced; leaders of earlier releases can't be asked for that.
+func (c *Controller) ReplaceReplica(ctx context.Context, group, replica uint64, confirmed bool) error {
+	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_Replace{Replace: &controllerpb.AskReplace{Group: group, Replica: replica, Confirmed: confirmed}}})
+}
+
+// EndChange reports that the change of a partition's replicas is complete: its Raft group has
+// exactly these voters, and no other members. number is that of the change. If the partition has
+// another change by now, even one with the same target, nothing is done. It may be called on any
+// node.
+func (c *Controller) EndChange(ctx context.Context, group, number uint64, voters []uint64) error {
+	voters = slices.Sorted(slices.Values(voters))
+	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_EndChange{EndChange: &controllerpb.EndChange{Group: group, Voters: voters, Number: number}}})
+}
+
+// RemoveNode removes a node from the cluster permanently. The cluster refuses its data directory
+// from then on, and if the node voted on the metadata, another one gets its vote if possible. The
+// error matches ErrNodeInUse while the node is running or holds partitions, and ErrUnknownNode if
+// it is not registered. It may be called on any node.
+func (c *Controller) RemoveNode(ctx context.Context, node int32) error {
+	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_RemoveNode{RemoveNode: &controllerpb.AskRemoveNode{Node: node}}})
+}
+
+func (c *Controller) askOne(ctx context.Context, a *controllerpb.Ask) error {
+	ans, err := c.ask(ctx, a, 1)
+	if err != nil {
+		return err
+	}
+	return fromProto(ans.Items[0].Error)
+}

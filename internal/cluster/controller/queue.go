@@ -1,0 +1,295 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/google/uuid"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+)
+
+// request is a request on the leader, from the moment it is queued until it is answered.
+type request struct {
+	decision *decision
+	done     chan struct{}
+	once     sync.Once
+	answer   *controllerpb.Answer
+	err      error
+	// abandoned is set when the caller has stopped waiting for the answer. proposed is set when the
+	// controller begins to put the command into a batch for the log. Controller.mu guards both.
+	abandoned, proposed bool
+}
+
+// finish answers a request. If a part of a large request is done, an error says that the outcome is
+// unknown.
+func (r *request) finish(a *controllerpb.Answer, err error) {
+	r.once.Do(func() {
+		if err != nil && r.decision.committed > 0 {
+			err = unknownOutcome(err)
+		}
+		r.answer, r.err = a, err
+		close(r.done)
+	})
+}
+
+func finishAll(requests []*request, err error) {
+	for _, r := range requests {
+		r.finish(nil, err)
+	}
+}
+
+// decide queues a request on this node, which must lead, and waits for its outcome. The error
+// matches ErrNotLeader, ErrOverloaded or ErrClosed (nothing was done), the context's error (nothing
+// was done), or ErrUnknownOutcome.
+func (c *Controller) decide(ctx context.Context, d *decision) (*controllerpb.Answer, error) {
+	r := &request{decision: d, done: make(chan struct{})}
+	c.mu.Lock()
+	switch {
+	case c.closed:
+		c.mu.Unlock()
+		return nil, ErrClosed
+	case len(c.queue) >= c.cfg.Limits.Queue:
+		c.mu.Unlock()
+		return nil, fmt.Errorf("controller: %d requests wait: %w", c.cfg.Limits.Queue, multiraft.ErrOverloaded)
+	}
+	c.queue = append(c.queue, r)
+	c.mu.Unlock()
+	c.signal()
+	if _, err := clock.Recv(c.cfg.Clock, ctx, r.done); err == nil {
+		return r.answer, r.err
+	}
+	c.mu.Lock()
+	r.abandoned = true
+	// While the log stalls, the queue would keep memory that no limit counts any more.
+	c.queue = slices.DeleteFunc(c.queue, func(q *request) bool { return q == r })
+	proposed := r.proposed
+	c.mu.Unlock()
+	select {
+	case <-r.done: // the answer came as the context ended
+		return r.answer, r.err
+	default:
+	}
+	if proposed {
+		return nil, unknownOutcome(ctx.Err())
+	}
+	return nil, ctx.Err()
+}
+
+// pending holds requests that wait for the log. First they wait for a read index, by which a quorum
+// confirms that this node leads, and then for the commit of their batch.
+type pending struct {
+	requests []*request          // of a large request, the batch may have only the first items
+	batch    *controllerpb.Batch // nil while waiting for the read index
+	answered bool                // err is set
+	err      error
+	members  multiraft.Configuration // see readMembers
+}
+
+// Step processes the queue as far as possible without waiting. A request takes these phases:
+//
+//  1. A quorum confirms that this node still leads. Without this, a leader that has lost its
+//     majority could append the command to its log. The command would be carried out when the other
+//     nodes are back, long after the client was told that it has failed.
+//  2. The request is decided from the image, which has everything that was committed before. If
+//     nothing has to change, it is answered.
+//  3. The commands of all requests go into the log as one batch. The requests are answered once the
+//     log has reported the batch's outcome.
+//
+// Step returns whether more is ready now. It never blocks, and is called by one thread at a time.
+func (c *Controller) Step() (more bool) {
+	c.mu.Lock()
+	last := c.pending
+	if c.closed || last != nil && !last.answered {
+		c.mu.Unlock()
+		return false
+	}
+	c.pending = nil
+	c.mu.Unlock()
+	switch {
+	case last == nil:
+		return c.confirm()
+	case last.err == nil && last.batch == nil:
+		return c.decideAll(last.requests, last.members)
+	}
+	c.complete(last)
+	return true
+}
+
+// confirm takes the requests from the queue and asks a quorum to confirm that this node leads. It
+// returns whether Step can go on at once.
+func (c *Controller) confirm() (more bool) {
+	group, status := c.group.Load(), c.status()
+	c.mu.Lock()
+	queue := c.queue
+	c.queue = nil
+	switch {
+	case len(queue) == 0:
+		c.mu.Unlock()
+		return false
+	case !status.Ready:
+		c.mu.Unlock()
+		finishAll(queue, c.notLeader(status))
+		return true
+	}
+	p := &pending{requests: queue}
+	c.pending = p
+	c.mu.Unlock()
+	group.ReadIndex(func(err error) {
+		if err == nil && group.Membership != nil && slices.ContainsFunc(queue, (*request).removesNode) {
+			c.readMembers(group, p)
+			return
+		}
+		c.answerTo(p)(err)
+	})
+	return false
+}
+
+func (r *request) removesNode() bool { return r.decision.ask.GetRemoveNode() != nil }
+
+// beginsBatch reports whether a request must not follow other commands in a batch:
+//   - The removal of a node, because the Raft group still follows the image before them.
+//   - The deletion of ACLs, because it may be as large as the image, and nearly fill a message.
+func (r *request) beginsBatch() bool { return r.removesNode() || r.decision.ask.GetDeleteAcls() != nil }
+
+// readMembers answers p with the members of the metadata's Raft group, once its log is applied to
+// the end. The log may hold a change that gives a node the vote which the image has taken back
+// since. If that node were removed, the Raft group would need it for ever.
+func (c *Controller) readMembers(group Membership, p *pending) {
+	group.Confirm(func(err error) {
+		if err != nil {
+			c.answerTo(p)(c.notLeader(c.status())) // the outcome is known: nothing was decided
+			return
+		}
+		group.Configuration(func(members multiraft.Configuration, err error) {
+			p.members = members
+			c.answerTo(p)(err)
+		})
+	})
+}
+
+// complete answers the requests of a batch or read that the log has answered. It puts back into the
+// queue the requests that must be decided again, because the image has changed in between, and
+// those that have items left to decide.
+func (c *Controller) complete(p *pending) {
+	img := c.machine.Image()
+	var again []*request
+	for _, r := range p.requests {
+		switch {
+		case errors.Is(p.err, errStale):
+			r.decision.rollback()
+			again = append(again, r)
+		case p.err != nil:
+			r.finish(nil, p.err)
+		case !r.decision.commit(img.Index):
+			again = append(again, r)
+		default:
+			c.answers.add(r.decision)
+			r.finish(r.decision.answer(), nil)
+		}
+	}
+	c.requeue(again)
+}
+
+// requeue puts requests back at the head of the queue.
+func (c *Controller) requeue(requests []*request) {
+	c.mu.Lock()
+	closed := c.closed
+	if !closed {
+		c.queue = append(requests, c.queue...)
+	}
+	c.mu.Unlock()
+	if closed {
+		finishAll(requests, unknownOutcome(ErrClosed))
+	}
+}
+
+// decideAll decides requests, and proposes their commands to the log as one batch. It returns
+// whether Step can go on at once.
+func (c *Controller) decideAll(requests []*request, members multiraft.Configuration) (more bool) {
+	r := newRound(c, c.machine.Image())
+	r.members = members
+	decided, rest := c.fill(r, requests)
+	c.requeue(rest)
+	p := &pending{requests: decided, batch: r.batch}
+	if len(r.batch.Commands) == 0 {
+		c.complete(p)
+		return true
+	}
+	c.mu.Lock()
+	if c.closed {
+		c.mu.Unlock()
+		finishAll(decided, ErrClosed)
+		return false
+	}
+	c.pending = p
+	c.mu.Unlock()
+	proposal, err := c.machine.newProposal(p.batch, c.answerTo(p))
+	if err != nil {
+		c.answerTo(p)(err)
+		return false
+	}
+	c.group.Load().Enqueue(proposal)
+	return false
+}
+
+// answerTo returns the callback that stores the log's answer in p and wakes the controller.
+func (c *Controller) answerTo(p *pending) func(error) {
+	return func(err error) {
+		c.mu.Lock()
+		p.answered, p.err = true, err
+		c.mu.Unlock()
+		c.signal()
+	}
+}
+
+// fill decides requests until the round's batch is full, and returns those that it decided and
+// those that are left. Requests that their callers have abandoned are dropped. A second attempt of
+// a request ends the round, because it may need the answer to the first one. So does a request
+// that must begin a batch.
+func (c *Controller) fill(r *round, queue []*request) (decided, rest []*request) {
+	status, taken := c.status(), map[uuid.UUID]bool{}
+	for i, req := range queue {
+		if r.full() || taken[req.decision.id] || req.beginsBatch() && len(r.batch.Commands) > 0 {
+			return decided, queue[i:len(queue):len(queue)]
+		}
+		c.mu.Lock()
+		abandoned := req.abandoned
+		req.proposed = req.proposed || !abandoned // from here on it may be carried out, even if the client stops waiting
+		c.mu.Unlock()
+		if abandoned {
+			req.finish(nil, context.Canceled)
+			continue
+		}
+		if ans := c.answers.to(req.decision); ans != nil {
+			req.finish(ans, nil)
+			continue
+		}
+		if req.decision.outdated(status.Term) {
+			req.finish(nil, c.notLeader(status))
+			continue
+		}
+		if d := req.decision; d.again && d.committed == 0 && !d.repeatable() && r.b.MayHaveForgotten(d.id) {
+			req.finish(nil, errForgotten)
+			continue
+		}
+		r.take(req.decision)
+		taken[req.decision.id] = true
+		decided = append(decided, req)
+	}
+	return decided, nil
+}
+
+func (c *Controller) notLeader(s multiraft.Status) error {
+	leader := s.LeaderNode
+	if s.IsLeader {
+		leader = c.cfg.NodeID // about to be ready
+	}
+	return &multiraft.NotLeaderError{Group: metadata.MetadataGroup, Term: s.Term, LeaderNode: leader}
+}

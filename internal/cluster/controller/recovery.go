@@ -1,0 +1,209 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+)
+
+// This file keeps the stages of recoveries in the metadata. Package recovery takes the steps.
+
+// RecoveryStep takes the recovery of a partition to a stage.
+type RecoveryStep struct {
+	Group uint64
+	// To is the new state. A step to Choosing begins a recovery, and has the next number. Any other
+	// has the present number. So a step that is late or repeated changes nothing.
+	To metadata.Recovery
+	// Replicas are the ids of those that stay. If there are none, Node gets an empty replica.
+	Replicas []uint64
+	Node     int32
+	// SchemaFloor raises metadata.Image.SchemaFloor.
+	SchemaFloor int32
+}
+
+// Recover commits steps, and returns once this node's image has them. The caller has required
+// transport.RecoveryVersion. It may be called on any node.
+func (c *Controller) Recover(ctx context.Context, steps []RecoveryStep) error {
+	for some := range slices.Chunk(steps, c.cfg.Limits.Items) {
+		op := &controllerpb.Recover{}
+		for _, s := range some {
+			op.Steps = append(op.Steps, &controllerpb.Recover_Step{
+				Group: s.Group, To: recoveryProto(s.To), Replicas: s.Replicas, Node: s.Node, SchemaFloor: s.SchemaFloor,
+			})
+		}
+		ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_Recover{Recover: op}}, 1)
+		if err == nil {
+			_, err = c.machine.Await(ctx, ans.Index)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func decideRecover(r *round, d *decision, op *controllerpb.Recover) *controllerpb.Command {
+	d.next, d.ans.Items[0] = 1, &controllerpb.Item{}
+	r.bytes += proto.Size(op)
+	r.places = nil
+	return &controllerpb.Command{Op: &controllerpb.Command_Recover{Recover: op}}
+}
+
+// applyRecover takes the steps that fit their partitions, and skips the others.
+func applyRecover(b *metadata.Builder, op *controllerpb.Recover) {
+	partitions := map[*metadata.Topic][]*metadata.Partition{}
+	for _, s := range op.Steps {
+		t, p := b.Group(s.Group)
+		if p == nil {
+			continue
+		}
+		to := recoveryFromProto(s.To)
+		stay := slices.DeleteFunc(slices.Clone(p.All()), func(r metadata.Replica) bool {
+			return !slices.Contains(s.Replicas, r.ID) || p.Lost(r.ID)
+		})
+		switch was := p.Recovery; {
+		case len(stay) != len(s.Replicas), len(stay) == 0 && b.Node(s.Node) == nil:
+		case to.Stage == metadata.Choosing && to.Number == was.Number+1:
+			partitions[t] = append(partitions[t], choosing(b, p, stay, s.Node))
+		case to.Stage == metadata.Recovered && to.Number == was.Number && was.Stage == metadata.Restoring:
+			next := *p
+			next.Recovery = to
+			partitions[t] = append(partitions[t], &next)
+			b.RaiseSchemaFloor(s.SchemaFloor)
+		case to.Stage > metadata.Choosing && to.Number == was.Number && was.Pending() && len(stay) == 1:
+			next := *p
+			if was.Stage == metadata.Settling {
+				to.Term, to.Torn = was.Term, max(to.Torn, was.Torn)
+			}
+			next.Replicas, next.Change, next.Recovery = stay, nil, to
+			partitions[t] = append(partitions[t], &next)
+			b.RaiseSchemaFloor(s.SchemaFloor)
+		}
+	}
+	for t, ps := range partitions {
+		putPartitions(b, t, ps...)
+	}
+}
+
+// choosing returns a partition whose recovery begins with some survivors, or else with an empty
+// replica on a node.
+func choosing(b *metadata.Builder, p *metadata.Partition, survivors []metadata.Replica, node int32) *metadata.Partition {
+	next := reduced(p, survivors)
+	next.Recovery = metadata.Recovery{Number: p.Recovery.Number + 1, Stage: metadata.Choosing, Term: p.Recovery.Term}
+	if len(survivors) == 0 {
+		r := metadata.Replica{ID: b.TakeReplica(), Node: node, Dir: b.Node(node).Dir, Log: b.TakeGroup()}
+		next.Replicas, next.Founders = []metadata.Replica{r}, []uint64{r.ID}
+	}
+	return next
+}
+
+// reduced returns a partition that has only some of its replicas, and is to get the others back.
+func reduced(p *metadata.Partition, survivors []metadata.Replica) *metadata.Partition {
+	next := *p
+	next.Replicas, next.Change, next.Founders = survivors, nil, p.Founding()
+	next.Wanted = max(p.Wanted, int32(len(p.Target())))
+	return &next
+}
+
+// producerGap is metadata.RecoveryGap for producer ids, which nodes take in blocks.
+const producerGap = 1 << 40
+
+// Refound returns the first image of a cluster's new incarnation, with an index. Its nodes are the
+// survivors, which old must have, and the first of them is the only voter. The recovery of each
+// partition begins, unless it has a majority among them.
+func Refound(old *metadata.Image, incarnation, index uint64, survivors []int32) *metadata.Image {
+	img := *old
+	img.Incarnation = incarnation
+	img.NextReplica += metadata.RecoveryGap
+	img.NextProducerID += producerGap
+	if img.Topics.At(metadata.SchemasTopic) == nil { // the lost nodes may have had it
+		img.SchemaFloor = SchemaFloorAbove(img.SchemaFloor)
+	}
+	b := metadata.NewBuilder(&img)
+	b.SetIndex(index)
+	b.RequireVersion(transport.RecoveryVersion)
+	for _, id := range slices.Sorted(maps.Keys(old.Nodes)) {
+		n := *old.Nodes[id]
+		if n.Voter = id == survivors[0]; slices.Contains(survivors, id) {
+			b.PutNode(&n)
+		} else {
+			b.RemoveNode(&n)
+		}
+	}
+	for _, name := range slices.Sorted(old.Topics.Keys()) {
+		t := old.Topics.At(name)
+		var ps []*metadata.Partition
+		for _, p := range t.Partitions {
+			left := slices.DeleteFunc(slices.Clone(p.All()), func(r metadata.Replica) bool {
+				n := b.Node(r.Node)
+				return n == nil || n.Dir != r.Dir || p.Lost(r.ID)
+			})
+			switch {
+			case len(left) == len(p.All()):
+			case p.Change == nil && !p.Recovery.Pending() && 2*len(left) > len(p.Replicas):
+				next := reduced(p, left)
+				next.Change = &metadata.Change{Target: sortedIDs(left), Number: index} // its Raft group removes the others
+				ps = append(ps, next)
+			default:
+				ps = append(ps, choosing(b, p, left, survivors[int(p.Index)%len(survivors)]))
+			}
+		}
+		putPartitions(b, t, ps...)
+	}
+	return b.Build()
+}
+
+// SchemaFloorAbove returns the floor that follows the highest schema id which has survived.
+func SchemaFloorAbove(highest int32) int32 {
+	return highest + min(metadata.RecoveryGap, (math.MaxInt32-highest)/2)
+}
+
+// regrow gives partitions the replicas back that they had before a recovery, as far as there are
+// nodes for them.
+func regrow(ctx context.Context, c *Controller, live int) error {
+	img := c.machine.Image()
+	var short []metadata.PartitionRef
+	for _, ref := range img.Groups.All() {
+		if p := ref.Partition; len(p.Replicas) < min(int(p.Wanted), live) && p.Change == nil && !p.Recovery.Pending() {
+			short = append(short, ref)
+		}
+	}
+	if len(short) == 0 {
+		return nil
+	}
+	slices.SortFunc(short, func(a, b metadata.PartitionRef) int { return cmp.Compare(a.Partition.Group, b.Partition.Group) })
+	places := newRound(c, img).placer()
+	var moves []Reassignment
+	for _, ref := range short[:min(len(short), c.cfg.Limits.Items)] {
+		p := ref.Partition
+		if nodes := places.extend(p.Nodes(), min(int(p.Wanted), live), int(p.Index)); len(nodes) > len(p.Replicas) {
+			moves = append(moves, Reassignment{Topic: ref.Topic.Name, Partition: p.Index, Nodes: nodes})
+		}
+	}
+	for _, r := range c.reassignOwn(ctx, img, moves) {
+		if r.Err != nil {
+			return fmt.Errorf("more replicas for recovered partitions: %w", r.Err)
+		}
+	}
+	return nil
+}
+
+func recoveryProto(r metadata.Recovery) *controllerpb.Recovery {
+	if r.Number == 0 {
+		return nil
+	}
+	return &controllerpb.Recovery{Number: r.Number, Stage: int32(r.Stage), Term: r.Term, End: r.End, Torn: r.Torn}
+}
+
+func recoveryFromProto(r *controllerpb.Recovery) metadata.Recovery {
+	return metadata.Recovery{Number: r.GetNumber(), Stage: metadata.Stage(r.GetStage()), Term: r.GetTerm(), End: r.GetEnd(), Torn: r.GetTorn()}
+}

@@ -1,0 +1,91 @@
+package controller
+
+import (
+	"time"
+
+	"github.com/chronik-go/chronik/internal/cluster/gossip"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+)
+
+// Usage describes the nodes' disks and partitions, as far as they have reported them. The zero
+// value knows nothing.
+type Usage struct {
+	// At is when the last reports were added.
+	At    time.Time
+	Disks map[int32]Disk // by node
+	// Bytes is the size of a partition's replica, and Rate the bytes a second that are written to
+	// it, by Raft group.
+	Bytes, Rate map[uint64]int64
+
+	written map[uint64]uint64          // by Raft group, from the replica with the highest figure
+	held    map[int32]map[uint64]int64 // the bytes of each replica, by node and Raft group
+	unsound map[int32]map[uint64]bool  // by node and replica id (gossip.Report.Unsound)
+	hanging []int32                    // the nodes whose log hangs
+
+	// heldBefore and bytesBefore are held and Bytes of the reports before.
+	heldBefore  map[int32]map[uint64]int64
+	bytesBefore map[uint64]int64
+
+	standing map[uint64]bool // the Raft groups whose moves stand still; Balance sets it
+}
+
+// Disk is the disk of a node, in bytes.
+type Disk struct{ Size, Free int64 }
+
+// Add replaces the figures by the nodes' current reports. The rates follow from the difference to
+// the reports before. A node whose report is nil keeps its last figures, because an unknown disk
+// would get any number of replicas.
+func (u *Usage) Add(now time.Time, reports map[int32]*gossip.Report) {
+	next := Usage{At: now, Disks: map[int32]Disk{}, Bytes: map[uint64]int64{}, Rate: map[uint64]int64{}, written: map[uint64]uint64{}}
+	next.held, next.unsound = map[int32]map[uint64]int64{}, map[int32]map[uint64]bool{}
+	next.heldBefore, next.bytesBefore = u.held, u.Bytes
+	for id, r := range reports {
+		if r == nil {
+			next.Disks[id], next.held[id], next.unsound[id] = u.Disks[id], u.held[id], u.unsound[id]
+			continue
+		}
+		if r.Hangs {
+			next.hanging = append(next.hanging, id)
+		}
+		next.unsound[id] = map[uint64]bool{}
+		for _, replica := range r.Unsound {
+			next.unsound[id][replica] = true
+		}
+		next.held[id] = make(map[uint64]int64, len(r.Replicas))
+		next.Disks[id] = Disk{Size: int64(r.DiskSize), Free: int64(r.DiskFree)}
+		for _, x := range r.Replicas {
+			next.held[id][x.RaftGroup] = int64(x.Bytes)
+			next.Bytes[x.RaftGroup] = max(next.Bytes[x.RaftGroup], int64(x.Bytes))
+			next.written[x.RaftGroup] = max(next.written[x.RaftGroup], x.Written)
+		}
+	}
+	for _, held := range next.held {
+		for g := range held {
+			if _, reported := next.Bytes[g]; !reported {
+				next.Bytes[g] = u.Bytes[g]
+			}
+		}
+	}
+	if passed := now.Sub(u.At).Seconds(); !u.At.IsZero() && passed > 0 {
+		for g, n := range next.written {
+			if was, ok := u.written[g]; ok && n >= was { // the highest figure falls when its node restarts
+				rate := int64(float64(n-was) / passed)
+				if old, ok := u.Rate[g]; ok {
+					rate = (rate + 3*old) / 4 // a burst moves the rate little
+				}
+				next.Rate[g] = rate
+			}
+		}
+	}
+	*u = next
+}
+
+// unsoundNodes returns the nodes that have reported their replica of a partition as unsound.
+func (u *Usage) unsoundNodes(p *metadata.Partition) (nodes []int32) {
+	for _, r := range p.All() {
+		if u.unsound[r.Node][r.ID] {
+			nodes = append(nodes, r.Node)
+		}
+	}
+	return nodes
+}

@@ -1,0 +1,70 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+)
+
+// RequireVersion keeps nodes that do not speak a version of the protocol between nodes out of the
+// cluster for good (metadata.Image.MinVersion). A feature calls it before it stores or sends
+// anything that such nodes would misread. Once that has succeeded, further calls cost nothing.
+//
+// The error matches ErrOlderNode while the cluster may have such a node. It may be called on any
+// node.
+func (c *Controller) RequireVersion(ctx context.Context, version uint32) error {
+	img := c.machine.Image()
+	if img.MinVersion >= version {
+		return nil
+	}
+	// The leader checks again. It may be an older node itself, and not understand the request.
+	if err := c.cfg.refuseBelow(version, slices.Collect(maps.Values(img.Nodes))); err != nil {
+		return err
+	}
+	ask := &controllerpb.Ask_RequireVersion{RequireVersion: &controllerpb.RequireVersion{Version: version}}
+	ans, err := c.ask(ctx, &controllerpb.Ask{What: ask}, 1)
+	if err != nil {
+		return err
+	}
+	return fromProto(ans.Items[0].Error)
+}
+
+// refuseBelow returns an error unless all nodes speak a version. A node that is down counts with
+// the version of its last registration.
+func (cfg *Config) refuseBelow(version uint32, nodes []*metadata.Node) *Error {
+	var older []int32
+	for _, n := range nodes {
+		speaks := n.Version
+		if n.ID == cfg.NodeID {
+			speaks = cfg.Version
+		} else if cfg.PeerVersion != nil {
+			speaks = cmp.Or(cfg.PeerVersion(n.ID), speaks)
+		}
+		if speaks < version {
+			older = append(older, n.ID)
+		}
+	}
+	if len(older) == 0 {
+		return nil
+	}
+	slices.Sort(older)
+	return refuse(ErrOlderNode, "nodes %v run an older release, or are down: upgrade, start or remove them first", older)
+}
+
+func (r *round) requireVersion(d *decision, ask *controllerpb.RequireVersion) *controllerpb.Command {
+	d.next, d.ans.Items[0] = 1, &controllerpb.Item{}
+	if r.b.MinVersion() >= ask.Version {
+		return nil
+	}
+	var nodes []*metadata.Node
+	r.b.EachNode(func(n *metadata.Node) { nodes = append(nodes, n) })
+	if err := r.c.cfg.refuseBelow(ask.Version, nodes); err != nil {
+		d.ans.Items[0].Error = err.proto()
+		return nil
+	}
+	return &controllerpb.Command{Op: &controllerpb.Command_RequireVersion{RequireVersion: ask}}
+}

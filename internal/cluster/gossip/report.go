@@ -1,0 +1,100 @@
+package gossip
+
+import (
+	"encoding/binary"
+	"errors"
+)
+
+// ReportMethod is the number of the call by which a node asks another for its Report
+// (transport.Client.Call).
+const ReportMethod uint16 = 0x0302
+
+// TimeMethod is the number of the call by which a node asks another for its time. The answer is a
+// varint of milliseconds since 1970.
+const TimeMethod uint16 = 0x0303
+
+// Report is a node's description of itself to the controller, for the balance of the cluster.
+type Report struct {
+	// DiskSize and DiskFree are in bytes; a size of 0 means that they are not known.
+	DiskSize, DiskFree uint64
+	Replicas           []ReplicaReport
+	// Unsound are the ids of the node's replicas that are damaged, fenced, or failed to open.
+	Unsound []uint64
+	// Hangs says that the node's log has been stalled for long.
+	Hangs bool
+}
+
+// ReplicaReport is a replica of a partition on that node.
+type ReplicaReport struct {
+	RaftGroup uint64
+	// Bytes is its size on disk, and Written how many bytes were written to it since the node has
+	// it open.
+	Bytes, Written uint64
+}
+
+const reportVersion = 3
+
+// Encode returns the version, the disk's size and free space, the number of replicas, and the three
+// numbers of each. Since version 2 the number of unsound replicas and their ids follow, and since
+// version 3 a 1 if the log hangs, else a 0. All but the version are uvarints.
+func (r *Report) Encode() []byte {
+	b := make([]byte, 0, 32+12*len(r.Replicas))
+	b = append(b, reportVersion)
+	b = binary.AppendUvarint(b, r.DiskSize)
+	b = binary.AppendUvarint(b, r.DiskFree)
+	b = binary.AppendUvarint(b, uint64(len(r.Replicas)))
+	for _, x := range r.Replicas {
+		b = binary.AppendUvarint(b, x.RaftGroup)
+		b = binary.AppendUvarint(b, x.Bytes)
+		b = binary.AppendUvarint(b, x.Written)
+	}
+	b = binary.AppendUvarint(b, uint64(len(r.Unsound)))
+	for _, id := range r.Unsound {
+		b = binary.AppendUvarint(b, id)
+	}
+	if r.Hangs {
+		return append(b, 1)
+	}
+	return append(b, 0)
+}
+
+var errReport = errors.New("a node's report does not decode")
+
+// DecodeReport decodes the output of Encode. A later version may have more at the end.
+func DecodeReport(b []byte) (*Report, error) {
+	if len(b) == 0 || b[0] == 0 {
+		return nil, errReport
+	}
+	version, b := b[0], b[1:]
+	bad := false
+	next := func() uint64 {
+		x, n := binary.Uvarint(b)
+		if n <= 0 {
+			bad, b = true, nil
+			return 0
+		}
+		b = b[n:]
+		return x
+	}
+	r := &Report{DiskSize: next(), DiskFree: next()}
+	n := next()
+	if bad || n > uint64(len(b)/3) { // a replica takes three bytes or more
+		return nil, errReport
+	}
+	r.Replicas = make([]ReplicaReport, n)
+	for i := range r.Replicas {
+		r.Replicas[i] = ReplicaReport{RaftGroup: next(), Bytes: next(), Written: next()}
+	}
+	if version >= 2 {
+		for left := next(); left > 0 && !bad; left-- {
+			r.Unsound = append(r.Unsound, next())
+		}
+	}
+	if version >= 3 {
+		r.Hangs = next() != 0
+	}
+	if bad {
+		return nil, errReport
+	}
+	return r, nil
+}

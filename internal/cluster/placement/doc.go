@@ -1,0 +1,134 @@
+// Package placement plans where the replicas of partitions should be, and which of them should lead.
+// It has no state, reads no clock and changes nothing: the controller carries its plans out a few
+// moves at a time, and the command line shows them.
+//
+// The goals, the most important first. A later one never undoes an earlier one, and each move
+// brings its goal nearer, so that repeated plans come to an end:
+//
+//  1. Nodes that leave hold nothing.
+//  2. No disk is nearly full while others have space.
+//  3. The replicas of a partition are in as many racks as possible.
+//  4. Nodes hold equally many replicas, of each topic if possible.
+//  5. Nodes are the preferred leaders of equally many partitions, and of equal traffic. This copies
+//     nothing.
+package placement
+
+import "fmt"
+
+// The marks of disks, in percent of their size.
+const (
+	// FullMark is from where on partitions are moved off a disk.
+	FullMark = 80
+	// relievedMark is where that ends.
+	relievedMark = 75
+	// targetMark is up to where a disk gets partitions, and evacuationMark is the same for those of
+	// a node that leaves, if no other has space.
+	targetMark, evacuationMark = 70, 90
+)
+
+// Node is a node of the cluster.
+type Node struct {
+	ID   int32
+	Rack string
+	// Up says that the node can be reached, and that its log does not hang.
+	Up bool
+	// Leaving says that the node is to hold nothing.
+	Leaving bool
+	// Absent says that it leaves only because it has been away for long. It may return.
+	Absent bool
+	// Avoided says that some clients can't use the node. It keeps its replicas, and gets no further
+	// leadership. It gets a further replica only in place of a lost one that has no other node.
+	Avoided bool
+	// DiskSize and DiskFree are in bytes. A size of 0 means that they are not known.
+	DiskSize, DiskFree int64
+	// Incoming is how many bytes of its replicas DiskFree does not show: they were not copied yet.
+	Incoming int64
+	// Outgoing is how many bytes on the disk belong to replicas that leave. They relieve the disk,
+	// and other replicas can't have their space yet.
+	Outgoing int64
+	// MostReplicas is how many replicas the node has memory for. 0 sets no bound.
+	MostReplicas int
+}
+
+// Partition is a partition as it is placed, or as it will be once its current change has ended.
+type Partition struct {
+	Topic string
+	Index int32
+	// Nodes has the preferred leader first.
+	Nodes []int32
+	// Changing says that the replicas are being changed. Then they stay as they are, unless one is
+	// to be on a node that is gone, or the change is held up and keeps one on a leaving node.
+	Changing bool
+	// Gaining are the nodes that fill a new replica in that change.
+	Gaining []int32
+	// Losing are the nodes that lose their replica in that change. It is still there.
+	Losing []int32
+	// Abandoned are the other nodes that have a replica until that change ends: they were in an
+	// earlier target.
+	Abandoned []int32
+	// Unsound are the nodes whose replica is damaged or takes no part, during that change.
+	Unsound []int32
+	// Stands says that the change was seen not to advance.
+	Stands bool
+	// Shrinks says that the partition may lose a replica to a drain if there are too few nodes.
+	Shrinks bool
+	// Bytes is the size of a replica on disk, and Rate the bytes a second that are written to it. 0
+	// if not known.
+	Bytes, Rate int64
+}
+
+// State is the input of a plan. Partitions in the same order give the same plan.
+type State struct {
+	Nodes      []Node
+	Partitions []Partition
+}
+
+// Goal is the purpose of a move.
+type Goal string
+
+// The goals of moves.
+const (
+	Empty   Goal = "empty a node that leaves"
+	Racks   Goal = "use more racks"
+	Disks   Goal = "relieve a disk"
+	Even    Goal = "use all nodes evenly"
+	Leaders Goal = "spread leaders"
+)
+
+// Move gives a partition other replicas, or the same ones in another order of preference.
+type Move struct {
+	Topic string
+	Index int32
+	// Nodes are the replicas afterwards, the preferred leader first.
+	Nodes []int32
+	Goal  Goal
+	// Why is the reason in words.
+	Why string
+	// Copies says that a new replica has to be filled.
+	Copies bool
+}
+
+// Plan lists the next moves.
+type Plan struct {
+	Moves []Move
+	// Stuck are partitions of leaving nodes for which there is no other node, in words.
+	Stuck []string
+}
+
+// StuckAdvice tells an operator how to free the partitions in Plan.Stuck. Fewer replicas do not
+// help with internal topics, because the controller adds replicas to these.
+const StuckAdvice = "Start the nodes that are down, drain those that are lost, or add a node. " +
+	"Your own topics can also get fewer replicas (chronik reassign plan TOPIC -r N)."
+
+// receives says whether replicas and leaderships may move to a node.
+func (n *Node) receives() bool { return n.Up && !n.Leaving && !n.Avoided }
+
+// Full returns how full a node's disk is, in percent, or -1 if that is not known.
+func (n *Node) Full() int {
+	if n.DiskSize <= 0 {
+		return -1
+	}
+	return int((n.DiskSize - n.DiskFree) * 100 / n.DiskSize)
+}
+
+func (p *Partition) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Index) }

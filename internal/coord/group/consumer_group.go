@@ -1,0 +1,167 @@
+package group
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+)
+
+// consumerGroup is the state of a group under the consumer protocol (KIP-848). It implements
+// protocol.
+type consumerGroup struct {
+	membership
+	state *consumer.Group
+	// replacesClassic: the group is still a classic group, possibly with members. The first change
+	// that is written makes it a consumer group.
+	replacesClassic bool
+	downgradeTried  int32 // the group's epoch at the last attempt to become a classic group
+	// downgrading: the change that makes the group a classic group is being written.
+	downgrading bool
+}
+
+// env returns the inputs of a consumer group's decisions.
+func (c *Coordinator) env() *consumer.Env {
+	set := &c.cfg.Settings
+	return &consumer.Env{Topics: c.topics(), Now: c.WallTime(), MaxSize: set.ConsumerMaxSize, MaxBytes: c.cfg.Limits.GroupBytes,
+		FreeBytes: c.freeMemory(), ReserveBytes: c.reserveMemory(),
+		Assignors: set.ConsumerAssignors, NewID: c.cfg.NewID, NoNewTopics: c.cfg.HidesTopics != nil && c.cfg.HidesTopics()}
+}
+
+var errNoMemory = fmt.Errorf("%w: no memory for the group's growth", ErrNotAvailable)
+
+func newConsumerGroup(s *shard, g *group) *consumerGroup {
+	c := &consumerGroup{state: consumer.New(g.id)}
+	c.membership = newMembership(s, g, c)
+	return c
+}
+
+func (c *consumerGroup) active() bool          { return c.g.consumer == c }
+func (c *consumerGroup) size() int             { return c.state.Size() }
+func (c *consumerGroup) has(id string) bool    { return c.state.Member(id) != nil }
+func (c *consumerGroup) epoch(id string) int32 { return c.state.Current(id).Epoch }
+
+func (c *consumerGroup) remove(ch *consumer.Change, id string) { c.state.Remove(ch, id) }
+
+func (c *consumerGroup) settle(ch *consumer.Change, assigns bool) {
+	c.state.Settle(ch, c.s.coordinator.env(), assigns)
+}
+
+func (c *consumerGroup) begin() func(*consumer.Change) ([]coord.Record, error) {
+	s, g, before := c.s, c.g, consumer.UsageOf(c.state)
+	return func(ch *consumer.Change) ([]coord.Record, error) {
+		if ch.Size() > coord.BatchBytes {
+			ch.EpochFirst()
+		}
+		// A group can't work without assignments. So a small group is never refused.
+		if before.Exceeded(c.state, s.coordinator.reserveMemory()) && c.state.Bytes() > memberBytes*c.state.Size() {
+			return nil, errNoMemory
+		}
+		s.endClassicWaits(g)
+		return changeRecords(g, ch), nil
+	}
+}
+
+func (c *consumerGroup) ended(err error, proceed func()) {
+	s, g := c.s, c.g
+	c.downgrading = false
+	if err == nil && c.replacesClassic {
+		c.replacesClassic = false
+		g.classic = s.newClassicGroup(g, s.coordinator.WallTime())
+	}
+	// The classic group still has members if the change should have made it a consumer group
+	// (upgrade). It stays a classic group then, and the requests in the queue are handled again
+	// from the beginning (errNowClassic).
+	staysClassic := err != nil && len(g.classic.members) > 0
+	var waiting []operation
+	if staysClassic {
+		waiting = c.queue
+		c.queue = nil
+	}
+	proceed()
+	if staysClassic && !errors.Is(err, errNoMemory) { // That is known before endClassicWaits.
+		s.revertToClassic(g)
+	}
+	s.beginAnew(waiting)
+}
+
+func (c *consumerGroup) idle() {
+	switch {
+	case !c.inUse() && !c.state.Written():
+		c.g.consumer = nil // All that wanted to join were refused.
+	case c.s.mayDowngrade(c.g):
+		c.s.downgrade(c.g)
+	}
+}
+
+// changeRecords returns the records to write for a change. The first change of a group that was a
+// classic one also removes the classic group's record. If that has members, the tombstone comes
+// last and completes the upgrade (dropConsumerGroup). In a downgrade of several batches the classic
+// group's record comes first, and only tombstones follow. So the log has all members at any time.
+func changeRecords(g *group, ch *consumer.Change) []coord.Record {
+	records := logRecords(ch.Records)
+	if g.consumer.downgrading {
+		if ch.Size() <= coord.BatchBytes {
+			return records
+		}
+		classic := records[len(records)-1]
+		tombstones := slices.DeleteFunc(records, func(r coord.Record) bool { return r.Value != nil })
+		return slices.Insert(tombstones, 0, classic)
+	}
+	if !g.consumer.replacesClassic || !g.classic.hasRecord() {
+		return records
+	}
+	at := 0 // The change may have a new record of an empty classic group.
+	if len(g.classic.members) > 0 {
+		at = len(records)
+	}
+	return slices.Insert(records, at, coord.Record{Key: groupKey(g.id)})
+}
+
+// DescribeConsumer describes a consumer group. If there is none with this id, done gets
+// ErrGroupNotFound.
+func (c *Coordinator) DescribeConsumer(id string, done func(consumer.Description, error)) {
+	if id == "" {
+		done(consumer.Description{}, ErrInvalidGroupID)
+		return
+	}
+	ask(c, id, done, func(s *shard, done func(consumer.Description, error)) {
+		g, err := s.find(id)
+		if errors.Is(err, ErrNotAvailable) || err == nil && g.consumer == nil {
+			err = ErrGroupNotFound
+		}
+		if err == nil && g.consumer.crowded() {
+			err = ErrNotAvailable
+		}
+		if err != nil {
+			s.Reply(func() { done(consumer.Description{}, err) })
+			return
+		}
+		var d consumer.Description
+		state := g.consumer.state
+		g.consumer.enqueue(operation{run: func(*consumer.Change) error {
+			d = state.Describe(s.coordinator.cfg.Settings.ConsumerAssignors)
+			return nil
+		}, done: func(err error) {
+			if errors.Is(err, errNowClassic) {
+				c.DescribeConsumer(id, done)
+				return
+			}
+			done(d, err)
+		}})
+	})
+}
+
+// checkConsumerCommit returns nil if the sender of a commit may commit offsets of a consumer group.
+func (s *shard) checkConsumerCommit(g *group, req *CommitRequest) error {
+	topics := s.coordinator.topics()
+	at := make([]consumer.Partition, 0, len(req.Partitions))
+	for _, p := range req.Partitions {
+		if t := topics.Named(p.Topic); t != nil {
+			at = append(at, consumer.Partition{Topic: t.ID, Index: p.Partition})
+		}
+	}
+	return g.consumer.state.CheckCommit(req.Member, req.Generation, req.Version, at)
+}

@@ -1,0 +1,236 @@
+package group
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+)
+
+// membership runs a group whose assignments the coordinator computes. It has the operations that
+// wait to change the group, and the sessions of its members (sessions.go). What differs between the
+// types of groups is behind protocol.
+//
+// The group is changed in these steps:
+//
+//  1. The operations of clients wait in the queue while an earlier change is being written.
+//  2. runQueue runs many of them as one change, and changes the group in memory at once. So a few
+//     writes and computed assignments are enough when thousands of members join at the same time.
+//  3. write writes the change. If that fails, the change is undone.
+//  4. The clients are answered.
+type membership struct {
+	s        *shard
+	g        *group
+	protocol protocol
+
+	sessions map[string]*session
+	queue    []operation
+	writing  bool
+}
+
+// protocol is a type of group, as membership sees it. The shard's lock is held.
+type protocol interface {
+	// active reports whether the group still is of this type, with this state.
+	active() bool
+	// size counts the members, has finds one, and remove removes one whose time is over.
+	size() int
+	has(member string) bool
+	remove(ch *consumer.Change, member string)
+	// epoch returns the epoch of a member.
+	epoch(member string) int32
+	// late reports whether a member whose rebalance timer was due must be removed.
+	late(se *session) bool
+
+	// begin is called before the operations of a change run. The function that it returns is called
+	// if the change has records. It returns those to write, or refuses the change.
+	begin() func(ch *consumer.Change) ([]coord.Record, error)
+	// settle gives the group an epoch that includes the change, and with assigns a target too.
+	settle(ch *consumer.Change, assigns bool)
+	// ended is called when a change is committed, or with an error when it is undone. It must call
+	// proceed, which answers the operations and runs the next ones.
+	ended(err error, proceed func())
+	// idle is called when no operation can run.
+	idle()
+}
+
+// operation is a request that reads or changes a group.
+type operation struct {
+	// member is the id of the member that the operation is about, empty if it is about the group. A
+	// change has at most one operation per member: the next operation must see the result of this
+	// one's assigned function.
+	member string
+	// alone: no later operation joins the change, so that then finds the group as run has left it.
+	alone bool
+	// run reads or changes the group. An error is the client's answer. It does not undo run's
+	// additions to the change: either run has undone them itself (Change.Try), or they are to be
+	// written in any case, like a new epoch.
+	run func(ch *consumer.Change) error
+	// assigned is called after run, if run succeeded, and after the run functions of all other
+	// operations of the change. By then the group has an epoch and a target that include all these
+	// operations. It may be nil.
+	assigned func(ch *consumer.Change) error
+	// then is called once the changes of run are committed, if run succeeded. It may be nil.
+	then func()
+	// done gets the outcome. It is called without the lock.
+	done func(error)
+}
+
+func newMembership(s *shard, g *group, p protocol) membership {
+	return membership{s: s, g: g, protocol: p, sessions: map[string]*session{}}
+}
+
+// inUse reports whether the group has members, or operations that are not finished.
+func (m *membership) inUse() bool { return m.protocol.size() > 0 || m.writing || len(m.queue) > 0 }
+
+// crowded reports whether further requests of clients must be refused, because too many wait.
+func (m *membership) crowded() bool { return len(m.queue) >= m.s.coordinator.cfg.Limits.MemberIDs }
+
+// enqueue adds an operation to the queue. It runs at once if no change is being written.
+func (m *membership) enqueue(op operation) {
+	m.queue = append(m.queue, op)
+	m.runQueue()
+}
+
+// failQueue answers the operations that wait, because the partition is being unloaded.
+func (m *membership) failQueue() {
+	for _, op := range m.queue {
+		m.s.Reply(func() { op.done(ErrNotCoordinator) })
+	}
+	m.queue = nil
+}
+
+// maxOps is the maximum number of operations in one change. Other groups wait while a change is
+// computed.
+const maxOps = 500
+
+// runQueue runs the operations that wait, as one change, and writes that.
+func (m *membership) runQueue() {
+	for m.protocol.active() && !m.writing && len(m.queue) > 0 {
+		w := &changeWrite{change: &consumer.Change{}, records: m.protocol.begin()}
+		m.runOps(w, m.queue[:min(len(m.queue), maxOps)])
+		m.queue = coord.Trim(slices.Delete(m.queue, 0, len(w.ops)))
+		if len(w.change.Records) == 0 {
+			w.answer(m.s, nil)
+			continue
+		}
+		m.write(w)
+	}
+	if m.protocol.active() {
+		m.protocol.idle()
+	}
+	m.s.discardUnused(m.g)
+}
+
+// runOps runs operations, as long as their change is not too large.
+func (m *membership) runOps(w *changeWrite, ops []operation) {
+	g, assigns, size, counted := m.g, false, 0, 0
+	members := make(map[string]bool, len(ops))
+	for _, op := range ops {
+		if members[op.member] {
+			break
+		}
+		members[op.member] = op.member != ""
+		err := ErrNotAvailable
+		if !g.deleting {
+			err = op.run(w.change)
+		}
+		assigns = assigns || err == nil && op.assigned != nil
+		w.ops, w.errs = append(w.ops, op), append(w.errs, err)
+		for counted = min(counted, len(w.change.Records)); counted < len(w.change.Records); counted++ {
+			size += w.change.Records[counted].Size()
+		}
+		if op.alone || size >= coord.BatchBytes {
+			break
+		}
+	}
+	if g.deleting {
+		return
+	}
+	m.protocol.settle(w.change, assigns)
+	for i, op := range w.ops {
+		if w.errs[i] == nil && op.assigned != nil {
+			w.errs[i] = op.assigned(w.change)
+		}
+	}
+}
+
+// changeWrite is a change that is being written, with the operations that made it.
+type changeWrite struct {
+	change  *consumer.Change
+	records func(*consumer.Change) ([]coord.Record, error) // see protocol.begin
+	ops     []operation
+	errs    []error // by operation: the result of its run
+}
+
+// write writes a change, which is already made in memory. There are three outcomes:
+//
+//   - It is committed.
+//   - It is not in the log, or the protocol refuses it. Then it is undone.
+//   - The shard's state is dropped meanwhile. Then the operations are only answered.
+//
+// No other change of the group is made until the outcome is known.
+func (m *membership) write(w *changeWrite) {
+	s, g := m.s, m.g
+	m.writing = true
+	under := g.beginWrite(nil)
+	ended := func(partly bool, err error) {
+		if partly {
+			// The log has a group that a coordinator can load. It is not the group in memory,
+			// neither with the change nor without it.
+			s.log.Warn("loading groups again: a consumer group's change was not written as a whole", "group", g.id, "error", err)
+			s.Reload()
+			w.dropped(s, ErrNotCoordinator)
+			return
+		}
+		m.writing = false
+		g.endWrite(under)
+		var refusal error
+		if err != nil {
+			s.log.Warn("a consumer group's change could not be written", "group", g.id, "error", err)
+			w.change.Undo()
+			refusal = coord.ClientError(err, ErrGroupTooLarge)
+		}
+		m.protocol.ended(err, func() {
+			w.answer(s, refusal)
+			m.endSessions()
+			m.runQueue()
+			s.writeEnded(g)
+		})
+	}
+	records, err := w.records(w.change)
+	if err != nil {
+		ended(false, err)
+		return
+	}
+	s.AppendInOrder(records, ended, func(err error) { w.dropped(s, err) })
+}
+
+// logRecords converts the records of a change.
+func logRecords(of []consumer.Record) []coord.Record {
+	records := make([]coord.Record, len(of))
+	for i, r := range of {
+		records[i] = coord.Record(r)
+	}
+	return records
+}
+
+// dropped answers the operations of a change whose shard has dropped its state. err is nil if
+// the change is committed nevertheless.
+func (w *changeWrite) dropped(s *shard, err error) {
+	for i, op := range w.ops {
+		s.Reply(func() { op.done(cmp.Or(w.errs[i], err)) })
+	}
+}
+
+// answer answers the operations of a change. err says why the change is not in the log, nil if
+// it is.
+func (w *changeWrite) answer(s *shard, err error) {
+	for i, op := range w.ops {
+		e := cmp.Or(w.errs[i], err)
+		if e == nil && op.then != nil {
+			op.then()
+		}
+		s.Reply(func() { op.done(e) })
+	}
+}

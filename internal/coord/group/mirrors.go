@@ -1,0 +1,126 @@
+package group
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// A link copies offsets for its mirrors until the group uses them here. So a client's commit is
+// marked with the mirror's round, and the link leaves marked offsets alone. A topic that becomes a
+// mirror again has a new round, in which the earlier marks do not count.
+
+// tagRound is the tagged field of an offset's record that has offset.round.
+const tagRound = 10_000
+
+// mirror returns metadata.Topic.Mirror, or nil.
+func (c *Config) mirror(topic string) *metadata.Mirror {
+	if c.Image != nil {
+		if t := c.Image().Topics.At(topic); t != nil {
+			return t.Mirror
+		}
+	}
+	return nil
+}
+
+// Copied is an offset that a link has read at its source.
+type Copied struct {
+	CommitPartition
+	// Version is that of the metadata.Mirror before the offset was read. It keeps a late copy from
+	// replacing the one that a promotion has made.
+	Version int64
+}
+
+// Copy commits the offsets that have changed, except those that the group uses here. done gets the
+// topic of each of those that differs. After an error the caller tries again.
+func Copy(c *Coordinator, id string, offsets []Copied, done func(kept []string, err error)) {
+	var kept []string
+	askError(c, id, 0, func(err error) {
+		if err != nil {
+			done(nil, err)
+			return
+		}
+		done(kept, nil)
+	}, func(s *shard, done func(error)) {
+		if slices.ContainsFunc(offsets, func(o Copied) bool { m := c.cfg.mirror(o.Topic); return m == nil || m.Version != o.Version }) {
+			s.Reply(func() { done(ErrNotAvailable) })
+			return
+		}
+		g, err := s.findOrCreate(id)
+		if err != nil || g.share != nil {
+			s.Reply(func() { done(err) })
+			return
+		}
+		var changed []CommitPartition
+		subscribes, empty := g.kind().subscriptions(), g.kind().deletable()
+		for _, o := range offsets {
+			tp := record.TopicPartition{Topic: o.Topic, Partition: o.Partition}
+			old, m := g.offsets[tp], c.cfg.mirror(o.Topic)
+			known := old != nil && old.topic == o.TopicID
+			moved := m == nil || !empty && subscribes(o.Topic) || g.pending.has(tp) || known && old.round == m.Round
+			same := known && old.offset == o.Offset && old.metadata == o.Metadata && len(g.writes) == 0
+			if !moved && !same {
+				changed = append(changed, o.CommitPartition)
+			} else if moved && (!known || old.offset != o.Offset) {
+				kept = append(kept, o.Topic)
+			}
+		}
+		g.commitForLink(s, changed, done)
+	})
+}
+
+// commitForLink writes unmarked offsets, unless a write under way would be replaced unseen. done is
+// called without the lock.
+func (g *group) commitForLink(s *shard, offsets []CommitPartition, done func(error)) {
+	written, err := g.beingWritten(), error(ErrNotAvailable)
+	busy := slices.ContainsFunc(offsets, func(o CommitPartition) bool {
+		return written[record.TopicPartition{Topic: o.Topic, Partition: o.Partition}]
+	})
+	for i := range offsets {
+		offsets[i].LeaderEpoch = -1 // The source's epochs mean nothing here.
+		offsets[i].copied = true
+	}
+	if !busy && !g.deleting && !g.kind().changing() {
+		err = s.writeOffsets(g, &CommitRequest{RetentionMs: -1, Partitions: offsets}, func(each []error, err error) { done(cmp.Or(err, cmp.Or(each...))) })
+	}
+	if err != nil {
+		s.Reply(func() { done(err) })
+	}
+}
+
+// Gap is a range of offsets [From, To) that a forced promotion has left out.
+type Gap struct {
+	Topic     uuid.UUID
+	Partition int32
+	From, To  int64
+}
+
+// Advance moves the offsets that lie in gaps to their ends, for the groups in a partition of Topic.
+// After an error the caller tries again.
+func Advance(c *Coordinator, index int32, gaps []Gap, done func(error)) {
+	byPartition := make(map[Gap]Gap, len(gaps))
+	for _, gap := range gaps {
+		byPartition[Gap{Topic: gap.Topic, Partition: gap.Partition}] = gap
+	}
+	coord.AskPartition(c.Runtime, index, func(_ struct{}, err error) { done(err) }, func(st coord.State, done func(struct{}, error)) {
+		s, all := st.(*shard), &outcomes{left: 1, done: func(err error) { done(struct{}{}, err) }}
+		for _, g := range s.sorted() {
+			var moved []CommitPartition
+			for _, tp := range sortedPartitions(g.offsets) {
+				o := g.offsets[tp]
+				if gap := byPartition[Gap{Topic: o.topic, Partition: tp.Partition}]; gap.From <= o.offset && o.offset < gap.To && !g.pending.has(tp) {
+					moved = append(moved, CommitPartition{Topic: tp.Topic, TopicID: o.topic, Partition: tp.Partition, Offset: gap.To, Metadata: o.metadata})
+				}
+			}
+			if len(moved) > 0 {
+				g.commitForLink(s, moved, all.add())
+			}
+		}
+		s.Reply(func() { all.ended(nil) })
+	})
+}

@@ -1,0 +1,175 @@
+package group
+
+import (
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// pendingOffsets are the offsets of a group that transactions commit which have not ended yet. They
+// become the group's offsets with the marker that commits the transaction. The offset of its record
+// decides which of two commits is the later one, and not that of the marker: so compaction, which
+// keeps the last record of a partition, changes nothing.
+type pendingOffsets struct {
+	byPartition map[record.TopicPartition][]pendingOffset
+	count       int
+	bytes       int // about how much memory they take
+}
+
+type pendingOffset struct {
+	producer int64
+	*offset
+}
+
+// put sets the offset that a producer's transaction commits for a partition. added is false if it
+// replaces another one of the same transaction.
+func (p *pendingOffsets) put(tp record.TopicPartition, producer int64, o *offset) (added bool) {
+	added = p.take(tp, producer) == nil
+	if p.byPartition == nil {
+		p.byPartition = map[record.TopicPartition][]pendingOffset{}
+	}
+	p.byPartition[tp] = append(p.byPartition[tp], pendingOffset{producer, o})
+	p.count++
+	p.bytes += pendingSize(tp, o)
+	return added
+}
+
+// take removes the offset that a producer's transaction commits for a partition. It returns nil if
+// there is none.
+func (p *pendingOffsets) take(tp record.TopicPartition, producer int64) (taken *offset) {
+	p.remove(tp, func(o pendingOffset) bool {
+		if o.producer != producer {
+			return false
+		}
+		taken = o.offset
+		return true
+	})
+	return taken
+}
+
+// remove removes the offsets of a partition for which gone is true.
+func (p *pendingOffsets) remove(tp record.TopicPartition, gone func(pendingOffset) bool) {
+	left := slices.DeleteFunc(p.byPartition[tp], func(o pendingOffset) bool {
+		if !gone(o) {
+			return false
+		}
+		p.count--
+		p.bytes -= pendingSize(tp, o.offset)
+		return true
+	})
+	if len(left) > 0 {
+		p.byPartition[tp] = left
+	} else {
+		delete(p.byPartition, tp)
+	}
+}
+
+// has reports whether a transaction that has not ended commits an offset of the partition.
+func (p *pendingOffsets) has(tp record.TopicPartition) bool { return len(p.byPartition[tp]) > 0 }
+
+func pendingSize(tp record.TopicPartition, o *offset) int {
+	return offsetSize(tp, o) + pendingOffsetBytes
+}
+
+// transaction holds the offsets that a producer commits in its open transaction in the groups of a
+// shard.
+type transaction struct {
+	// number is the transaction's, 0 if it was written before the shard was loaded.
+	number     int64
+	unanswered int // commits that wait for the transaction's coordinator or for the log
+	// The producer's commits have turns in the order in which they came. came is the last turn,
+	// and written is that of the last commit that was given to the log. marked is the last turn
+	// before the producer's last marker.
+	came, written, marked int64
+	// epoch is that of the producer's last marker, 0 if no commit has waited across one.
+	epoch int16
+	// offsets says which pending offsets the transaction has had. Tombstones may have removed some
+	// of them since.
+	offsets []pendingAt
+	bytes   int // their part of Coordinator.usedBytes
+}
+
+type pendingAt struct {
+	group string // It may have been deleted since.
+	tp    record.TopicPartition
+}
+
+// transaction returns the open transaction of a producer. The caller adds something to it.
+func (s *shard) transaction(producer int64) *transaction {
+	t := s.transactions[producer]
+	if t == nil {
+		t = &transaction{}
+		s.transactions[producer] = t
+	}
+	return t
+}
+
+// beginCommit returns the turn of a commit that has just come. The caller calls answered at its
+// end, with the shard's lock held. answered calls idle if no other commit is unanswered.
+func (t *transaction) beginCommit(idle func()) (turn int64, answered func()) {
+	t.came++
+	t.unanswered++
+	return t.came, func() {
+		if t.unanswered--; t.unanswered == 0 {
+			idle()
+		}
+	}
+}
+
+// forgetUnused forgets a transaction that has nothing here.
+func (s *shard) forgetUnused(producer int64) {
+	if t := s.transactions[producer]; t != nil && t.unanswered == 0 && len(t.offsets) == 0 {
+		delete(s.transactions, producer)
+	}
+}
+
+// putPending adds an offset to a producer's open transaction.
+func (s *shard) putPending(producer int64, g *group, tp record.TopicPartition, o *offset) {
+	if g.pending.put(tp, producer, o) {
+		t := s.transaction(producer)
+		id, n := g.id, pendingAtBytes+len(tp.Topic)
+		if last := len(t.offsets) - 1; last >= 0 && t.offsets[last].group == id {
+			id = t.offsets[last].group // A group that was created again has another copy of it.
+		} else {
+			n += len(id)
+		}
+		t.offsets, t.bytes = append(t.offsets, pendingAt{id, tp}), t.bytes+n
+		s.addMemory(n)
+	}
+}
+
+// endTransaction makes the offsets of a producer's transaction those of their groups, or drops them
+// if it was aborted.
+func (s *shard) endTransaction(producer int64, commit bool) {
+	t := s.transactions[producer]
+	if t == nil {
+		return
+	}
+	ended := t.offsets
+	s.addMemory(-t.bytes)
+	t.offsets, t.bytes, t.marked = nil, 0, t.came
+	s.forgetUnused(producer)
+	nameOnly := false
+	for i, p := range ended {
+		g := s.groups[p.group]
+		if g == nil {
+			continue
+		}
+		if o := g.pending.take(p.tp, producer); o != nil && commit {
+			g.put(p.tp, o)
+		}
+		if o := g.offsets[p.tp]; o != nil && o.nameOnly {
+			nameOnly = s.identified
+		}
+		if i == len(ended)-1 || ended[i+1].group != p.group {
+			if nameOnly {
+				s.writeTopicIDs(g)
+				nameOnly = false
+			}
+			s.discardUnused(g)
+		}
+	}
+}
+
+var _ coord.Transactional = (*shard)(nil)

@@ -1,0 +1,138 @@
+package group
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+	delivery "github.com/chronik-go/chronik/internal/partition/share"
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// End is the offset after the last record of a partition that has lost its later records.
+type End struct {
+	Topic     string
+	Partition int32
+	Offset    int64
+}
+
+// Lower lowers the offsets of the groups in a partition of Topic to ends. done gets nil once no
+// offset is beyond them. Otherwise it gets what they wait for, and the caller calls Lower again.
+//
+// A share group's offsets are in the log of the shortened partition, and so are never beyond its
+// end. But its whole state there may be lost, and Lower creates that again.
+func Lower(c *Coordinator, index int32, ends []End, done func(error)) {
+	answer := func(_ struct{}, err error) { done(err) }
+	coord.AskPartition(c.Runtime, index, answer, func(st coord.State, done func(struct{}, error)) {
+		s, limits := st.(*shard), make(map[record.TopicPartition]int64, len(ends))
+		for _, e := range ends {
+			limits[record.TopicPartition{Topic: e.Topic, Partition: e.Partition}] = e.Offset
+		}
+		all := &outcomes{left: 1, done: func(err error) { done(struct{}{}, err) }}
+		for _, g := range s.sorted() {
+			ended := all.add()
+			s.afterWrites(g, func() { g.lower(s, limits, func(err error) { s.Reply(func() { ended(err) }) }) })
+			if g.share != nil && !s.unloaded {
+				g.share.recreate(limits, all.add())
+			}
+		}
+		s.Reply(func() { all.ended(nil) })
+	})
+}
+
+// outcomes calls done with the first error of several operations, once all have ended.
+type outcomes struct {
+	mu   sync.Mutex
+	left int
+	err  error
+	done func(error)
+}
+
+func (o *outcomes) add() (ended func(error)) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.left++
+	return o.ended
+}
+
+func (o *outcomes) ended(err error) {
+	o.mu.Lock()
+	o.left, o.err = o.left-1, cmp.Or(o.err, err)
+	last := o.left == 0
+	o.mu.Unlock()
+	if last {
+		o.done(o.err)
+	}
+}
+
+// lower writes the offsets again that are beyond their limits. done is called with the lock.
+func (g *group) lower(s *shard, limits map[record.TopicPartition]int64, done func(error)) {
+	if s.unloaded || s.groups[g.id] != g || g.deleting {
+		done(ErrNotAvailable)
+		return
+	}
+	var partitions []record.TopicPartition
+	var lowered []*offset
+	var records []coord.Record
+	for _, tp := range g.partitions() {
+		end, limited := limits[tp]
+		if !limited {
+			continue
+		}
+		if slices.ContainsFunc(g.pending.byPartition[tp], func(p pendingOffset) bool { return p.offset.offset > end }) {
+			done(fmt.Errorf("an open transaction commits an offset of the group %q", g.id))
+			return
+		}
+		if old := g.offsets[tp]; old != nil && old.offset > end {
+			o := *old
+			o.offset, o.leaderEpoch = end, -1
+			partitions, lowered, records = append(partitions, tp), append(lowered, &o), append(records, offsetRecord(g.id, tp, &o))
+			s.log.Warn("lowering an offset to the end of a recovered partition", "group", g.id, "of", fmt.Sprint(tp.Topic, "-", tp.Partition), "from", old.offset, "to", end)
+		}
+	}
+	if len(records) == 0 {
+		done(nil)
+		return
+	}
+	under := g.beginWrite(partitions)
+	s.AppendAll(coord.Split(records), func(first, count int, base int64) {
+		for i, o := range lowered[first : first+count] {
+			o.at = base + int64(i)
+			g.put(partitions[first+i], o)
+		}
+	}, func(err error) {
+		g.endWrite(under)
+		done(err)
+		s.writeEnded(g)
+	}, done)
+}
+
+// recreate creates the group's state in those of some partitions that should have it and do not.
+// done is called without the lock.
+func (sg *shareGroup) recreate(in map[record.TopicPartition]int64, done func(error)) {
+	var changes []ShareChange
+	for _, t := range sg.state.Topics() {
+		for p := range t.Ready {
+			if _, ok := in[record.TopicPartition{Topic: t.Name, Partition: p}]; ok && sg.env().Topics.WithID(t.ID) != nil {
+				changes = append(changes, ShareChange{Partition: consumer.Partition{Topic: t.ID, Index: p}, Kind: delivery.Create, Start: -1})
+			}
+		}
+	}
+	if len(changes) == 0 {
+		sg.s.Reply(func() { done(nil) })
+		return
+	}
+	sg.call(changes, func(each []error) {
+		sg.s.Reply(func() { done(cmp.Or(each...)) })
+		sg.runQueue()
+	}, done)
+}
+
+// recovering reports whether the recovery of a partition is pending. Until its end, offsets may be
+// too high: none is given to a consumer, which would be told to reset, and none is committed.
+func (c *Config) recovering(topic string, index int32) bool {
+	return c.Image != nil && c.Image().Recovering(topic, index)
+}

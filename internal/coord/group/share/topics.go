@@ -1,0 +1,135 @@
+package share
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+)
+
+// Topic is a topic whose partitions may have state of the group. It is listed in the log before the
+// partitions are asked, so that the next coordinator can finish the work.
+type Topic struct {
+	consumer.Topic
+	// Ready is the number of partitions, from 0 on, that certainly have state.
+	Ready int32
+	// Older is the number of partitions that are older than the subscription. They begin where
+	// share.auto.offset.reset says, and the others at their first record.
+	Older int32
+	// Deleting: the state is being removed. Ready is 0.
+	Deleting bool
+}
+
+// Topics returns the listed topics, which the caller must not change.
+func (g *Group) Topics() []Topic { return g.topics }
+
+func search(topics []Topic, id consumer.TopicID) (int, bool) {
+	return slices.BinarySearchFunc(topics, id, func(t Topic, id consumer.TopicID) int { return bytes.Compare(t.ID[:], id[:]) })
+}
+
+// named finds the cluster's present topic with a name among the listed ones.
+func (g *Group) named(env *Env, name string) (Topic, bool) {
+	if t := env.Topics.Named(name); t != nil {
+		if i, ok := search(g.topics, t.ID); ok {
+			return g.topics[i], true
+		}
+	}
+	return Topic{}, false
+}
+
+// track lists the topics with these names, and their new partitions. subscribed says whether a
+// topic that is not listed yet had a subscription before it appeared.
+func (g *Group) track(ch *consumer.Change, env *Env, names []string, subscribed func(name string) bool) {
+	topics := slices.Clone(g.topics)
+	for _, name := range names {
+		t := env.Topics.Named(name)
+		if t == nil {
+			continue
+		}
+		switch i, ok := search(topics, t.ID); {
+		case ok && !topics[i].Deleting:
+			topics[i].Partitions = max(topics[i].Partitions, t.Partitions)
+		case ok:
+		case subscribed(name):
+			topics = slices.Insert(topics, i, Topic{Topic: *t})
+		default:
+			topics = slices.Insert(topics, i, Topic{Topic: *t, Older: t.Partitions})
+		}
+	}
+	if !slices.Equal(topics, g.topics) {
+		g.put(ch, kindTopics, "", encodeTopics(topics))
+	}
+}
+
+// edit calls f for each listed topic that is among some, and removes it if f returns false.
+func (g *Group) edit(ch *consumer.Change, some []Topic, f func(listed *Topic, given Topic) bool) {
+	topics := slices.Clone(g.topics)
+	for _, t := range some {
+		if i, ok := search(topics, t.ID); ok && !f(&topics[i], t) {
+			topics = slices.Delete(topics, i, i+1)
+		}
+	}
+	g.put(ch, kindTopics, "", encodeTopics(topics))
+}
+
+// Pending returns the topics whose state must be removed, or created for a member.
+func (g *Group) Pending(env *Env) (pending []Topic) {
+	for _, t := range g.topics {
+		if t.Deleting || t.Ready < t.Partitions && env.Topics.WithID(t.ID) != nil && g.subscribes(t.Name) {
+			pending = append(pending, t)
+		}
+	}
+	return pending
+}
+
+func (g *Group) subscribes(name string) bool {
+	for _, m := range g.members {
+		if _, ok := slices.BinarySearch(m.Topics, name); ok {
+			return true
+		}
+	}
+	return false
+}
+
+// Finish notes that all partitions of some results of Pending or Delete have done their work.
+func (g *Group) Finish(ch *consumer.Change, done []Topic) {
+	g.edit(ch, done, func(t *Topic, was Topic) bool {
+		switch {
+		case t.Deleting != was.Deleting:
+		case !t.Deleting:
+			t.Ready = was.Partitions
+		case g.subscribes(t.Name): // A member has joined meanwhile.
+			*t = Topic{Topic: t.Topic, Older: t.Partitions}
+		default:
+			return false
+		}
+		return true
+	})
+}
+
+// Delete marks the listed topics for which which returns true as being deleted, and returns them.
+func (g *Group) Delete(ch *consumer.Change, which func(Topic) bool) (marked []Topic) {
+	g.edit(ch, g.topics, func(t *Topic, _ Topic) bool {
+		if which(*t) {
+			t.Deleting, t.Ready = true, 0
+			marked = append(marked, *t)
+		}
+		return true
+	})
+	return marked
+}
+
+// Alter lists topics whose offsets an administrator is about to set. They are not ready afterwards.
+// So their partitions hear from the coordinator again before a member gets them, and refuse the
+// administrator's request if it arrives later than that.
+func (g *Group) Alter(ch *consumer.Change, env *Env, names []string) error {
+	return g.within(ch, env, func() {
+		g.track(ch, env, names, func(string) bool { return false })
+		g.edit(ch, g.topics, func(t *Topic, _ Topic) bool {
+			if slices.Contains(names, t.Name) {
+				t.Ready = 0
+			}
+			return true
+		})
+	})
+}

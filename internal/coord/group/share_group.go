@@ -1,0 +1,217 @@
+package group
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+	"github.com/chronik-go/chronik/internal/coord/group/share"
+)
+
+// shareGroup is the state of a share group (KIP-932). It implements protocol and kind. Its calls to
+// the leaders of partitions are in share_partitions.go.
+type shareGroup struct {
+	membership
+	state *share.Group
+
+	calls []*leaderCall // under way
+	// altered counts the changes of administrators. The result of a call from before one is void.
+	altered int
+	retry   coord.Timer   // no call begins by itself while it is set
+	pause   time.Duration // of retry, 0 after a success
+}
+
+var (
+	errIsShareGroup = fmt.Errorf("%w of this type: the id belongs to a share group", ErrGroupNotFound)
+	errNoShareGroup = fmt.Errorf("%w of this type: the id belongs to a group that is not a share group", ErrGroupNotFound)
+)
+
+func newShareGroup(s *shard, g *group) *shareGroup {
+	sg := &shareGroup{state: share.New(g.id)}
+	sg.membership = newMembership(s, g, sg)
+	sg.retry = coord.NewTimer(func(time.Duration) { sg.runQueue() })
+	return sg
+}
+
+// findShareGroup returns a share group that takes another request.
+func (s *shard) findShareGroup(id string, create bool) (*shareGroup, error) {
+	g, err := s.find(id)
+	if create && errors.Is(err, ErrGroupNotFound) {
+		if g, err = s.findOrCreate(id); err == nil {
+			g.share = newShareGroup(s, g)
+		}
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case g.share == nil:
+		return nil, errNoShareGroup
+	case g.share.crowded():
+		return nil, ErrNotAvailable
+	}
+	return g.share, nil
+}
+
+// askShare is askRecent for a request to a share group.
+func askShare[T any](c *Coordinator, id string, create bool, age time.Duration, done func(T, error), handle func(*shareGroup, func(T, error))) {
+	var none T
+	if id == "" || len(id) > math.MaxInt16 {
+		done(none, ErrInvalidGroupID)
+		return
+	}
+	askRecent(c, id, age, done, func(s *shard, done func(T, error)) {
+		if sg, err := s.findShareGroup(id, create); err != nil {
+			s.Reply(func() { done(none, err) })
+		} else {
+			handle(sg, done)
+		}
+	})
+}
+
+// replayShare replays a record of a share group.
+func (s *shard) replayShare(key, value []byte) error {
+	id, k, err := share.ParseKey(key)
+	g := s.groups[id]
+	if err != nil || g == nil && value == nil {
+		return err
+	}
+	if g == nil {
+		g = s.create(id)
+	}
+	if g.share == nil {
+		g.share = newShareGroup(s, g)
+	}
+	if err = g.share.state.Replay(k, value); !g.share.state.Written() {
+		g.share = nil
+	}
+	return err
+}
+
+func (sg *shareGroup) env() *share.Env {
+	c := sg.s.coordinator
+	return &share.Env{Topics: c.topics(), MaxSize: c.cfg.Settings.ShareMaxSize, MaxBytes: min(c.cfg.Limits.GroupBytes, sg.state.Bytes()+c.freeMemory())}
+}
+
+// eagerInterval is the heartbeat interval of members whose partitions are being prepared.
+const eagerInterval = 50 * time.Millisecond
+
+// ShareHeartbeat handles the heartbeat of a share group's member, with which it also joins and
+// leaves.
+func (c *Coordinator) ShareHeartbeat(hb share.Heartbeat, done func(ConsumerAnswer, error)) {
+	if err := hb.Check(); err != nil {
+		done(ConsumerAnswer{}, err)
+		return
+	}
+	askShare(c, hb.Group, hb.Epoch == 0, c.heartbeatAge(), done, func(sg *shareGroup, done func(ConsumerAnswer, error)) {
+		var answer ConsumerAnswer
+		sg.enqueue(operation{
+			member: hb.ID,
+			run:    func(ch *consumer.Change) error { return sg.state.Begin(ch, sg.env(), &hb) },
+			assigned: func(ch *consumer.Change) error {
+				if answer.Answer = sg.state.Answer(ch, &hb); hb.Epoch < 0 {
+					return nil
+				}
+				timeout, interval := c.cfg.Share(hb.Group)
+				sg.renew(hb.ID, timeout)
+				if answer.Interval = interval; len(sg.state.Pending(sg.env())) > 0 {
+					answer.Interval = min(interval, max(eagerInterval, sg.pause))
+				}
+				return nil
+			},
+			done: func(err error) { done(answer, err) },
+		})
+	})
+}
+
+// DescribeShare describes a share group. If there is none with this id, done gets ErrGroupNotFound.
+func (c *Coordinator) DescribeShare(id string, done func(share.Description, error)) {
+	askShare(c, id, false, 0, done, func(sg *shareGroup, done func(share.Description, error)) {
+		var d share.Description
+		sg.enqueue(operation{run: func(*consumer.Change) error {
+			d = sg.state.Describe()
+			return nil
+		}, done: func(err error) { done(d, err) }})
+	})
+}
+
+// The methods of protocol. Members have no rebalance timer.
+
+func (sg *shareGroup) active() bool                  { return sg.g.share == sg && sg.s.groups[sg.g.id] == sg.g }
+func (sg *shareGroup) size() int                     { return sg.state.Size() }
+func (sg *shareGroup) has(id string) bool            { return sg.state.Has(id) }
+func (sg *shareGroup) epoch(id string) int32         { return sg.state.Epoch(id) }
+func (sg *shareGroup) late(*session) bool            { return false }
+func (sg *shareGroup) ended(_ error, proceed func()) { proceed() }
+
+func (sg *shareGroup) remove(ch *consumer.Change, id string) { sg.state.Remove(ch, id) }
+func (sg *shareGroup) settle(ch *consumer.Change, _ bool)    { sg.state.Settle(ch, sg.env()) }
+
+func (sg *shareGroup) begin() func(*consumer.Change) ([]coord.Record, error) {
+	return func(ch *consumer.Change) ([]coord.Record, error) { return logRecords(ch.Records), nil }
+}
+
+func (sg *shareGroup) idle() {
+	switch {
+	case sg.writing || len(sg.calls) > 0:
+	case !sg.state.Written():
+		sg.g.share = nil // All that wanted to join were refused.
+	case !sg.retry.IsSet():
+		if pending := sg.state.Pending(sg.env()); len(pending) > 0 {
+			sg.prepare(pending, func(error) {})
+		}
+	}
+}
+
+// The methods of kind. A share group has no committed offsets.
+
+func (sg *shareGroup) listed() Listed { return Listed{sg.g.id, TypeShare, sg.state.State(), TypeShare} }
+
+func (sg *shareGroup) deletable() bool {
+	return !sg.inUse() && len(sg.calls) == 0 && len(sg.state.Topics()) == 0
+}
+
+func (sg *shareGroup) hasOnlyOffsets() bool       { return false }
+func (sg *shareGroup) tombstones() []coord.Record { return logRecords(sg.state.Tombstones()) }
+func (sg *shareGroup) memory() int                { return sg.state.Bytes() + memberBytes*sg.size() }
+func (sg *shareGroup) resume(*shard)              { sg.runQueue() }
+func (sg *shareGroup) changing() bool             { return false }
+
+func (sg *shareGroup) checkCommit(*shard, *CommitRequest) error           { return errIsShareGroup }
+func (sg *shareGroup) checkTransactional(*shard, *TxnCommitRequest) error { return errIsShareGroup }
+func (sg *shareGroup) checkFetch(*FetchRequest) error                     { return nil }
+func (sg *shareGroup) checkDeleteOffsets() error                          { return errIsShareGroup }
+
+func (sg *shareGroup) subscriptions() func(string) bool { return func(string) bool { return false } }
+
+func (sg *shareGroup) loaded(s *shard) {
+	timeout, _ := s.coordinator.cfg.Share(sg.g.id)
+	for _, id := range sg.state.Members() {
+		sg.renew(id, timeout)
+	}
+}
+
+func (sg *shareGroup) unloaded(s *shard) {
+	sg.failQueue()
+	for _, c := range sg.calls {
+		s.Reply(func() { c.dropped(ErrNotCoordinator) })
+	}
+	sg.calls = nil
+}
+
+// retention forgets deleted topics. A share group expires only when it has no topics left.
+func (sg *shareGroup) retention(s *shard) func(string, *offset) (int64, bool) {
+	gone := func(t share.Topic) bool { return s.coordinator.topics().WithID(t.ID) == nil }
+	if listed := sg.state.Topics(); slices.ContainsFunc(listed, gone) {
+		s.afterRead(func() {
+			sg.enqueue(operation{run: func(ch *consumer.Change) error {
+				sg.state.Delete(ch, gone)
+				return nil
+			}, done: func(error) {}})
+		})
+	}
+	return func(string, *offset) (int64, bool) { return 0, false }
+}

@@ -1,0 +1,179 @@
+package group
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+	"github.com/chronik-go/chronik/internal/coord/group/share"
+	delivery "github.com/chronik-go/chronik/internal/partition/share"
+)
+
+// ShareCall asks the leaders of partitions to change their state of a share group.
+type ShareCall struct {
+	Group string
+	// Term and Sequence rise from call to call, so that partitions can refuse one that comes late.
+	Term, Sequence uint64
+	Changes        []ShareChange
+}
+
+// ShareChange is the part of a ShareCall for one partition.
+type ShareChange struct {
+	consumer.Partition
+	Kind delivery.Kind
+	// Start is an offset, or negative for the one that share.auto.offset.reset says.
+	Start int64
+}
+
+// leaderCall is a ShareCall that is under way.
+type leaderCall struct {
+	dropped func(error) // is called without the lock if the shard is unloaded first
+}
+
+// The bounds of the pause after a failed call, which doubles each time.
+const leastPause, mostPause = 100 * time.Millisecond, 5 * time.Second
+
+// call asks the leaders. then gets the outcome of each change, with the lock.
+func (sg *shareGroup) call(changes []ShareChange, then func([]error), dropped func(error)) {
+	s, c := sg.s, &leaderCall{dropped}
+	sg.calls = append(sg.calls, c)
+	call := ShareCall{sg.g.id, s.Term(), s.coordinator.shareCalls.Add(1), changes}
+	var outcomes []error
+	ended := s.Callback(func() {
+		sg.calls = slices.DeleteFunc(sg.calls, func(x *leaderCall) bool { return x == c })
+		then(outcomes)
+	})
+	s.Reply(func() {
+		s.coordinator.cfg.ChangeShares(call, func(each []error) {
+			outcomes = each
+			ended()
+		})
+	})
+}
+
+// prepare creates or removes the state in the partitions of pending topics, and writes which of
+// them are finished. The others are tried again. done is called without the lock.
+func (sg *shareGroup) prepare(topics []share.Topic, done func(error)) {
+	var changes []ShareChange
+	for _, t := range topics {
+		for p := t.Ready; p < t.Partitions; p++ {
+			c := ShareChange{Partition: consumer.Partition{Topic: t.ID, Index: p}, Kind: delivery.Create}
+			if t.Deleting {
+				c.Kind = delivery.Delete
+			} else if p < t.Older {
+				c.Start = -1
+			}
+			changes = append(changes, c)
+		}
+	}
+	s, altered := sg.s, sg.altered
+	sg.call(changes, func(each []error) {
+		var finished []share.Topic
+		var failure error
+		for _, t := range topics {
+			n := t.Partitions - t.Ready
+			if err := cmp.Or(each[:n]...); err != nil {
+				failure = fmt.Errorf("%w: topic %s: %v", ErrNotAvailable, t.Name, err)
+			} else {
+				finished = append(finished, t)
+			}
+			each = each[n:]
+		}
+		if failure != nil && sg.pause < mostPause && 2*sg.pause >= mostPause {
+			s.log.Warn("the state of a share group can't be created or removed; trying on", "group", sg.g.id, "error", failure)
+		}
+		sg.pause = min(max(2*sg.pause, leastPause), mostPause)
+		s.SetTimer(&sg.retry, s.coordinator.Now()+sg.pause) // The write may fail too.
+		sg.enqueue(operation{run: func(ch *consumer.Change) error {
+			if sg.altered != altered {
+				return ErrNotAvailable
+			}
+			sg.state.Finish(ch, finished)
+			return failure
+		}, then: func() {
+			sg.pause = 0
+			s.StopTimer(&sg.retry)
+		}, done: done})
+	}, done)
+}
+
+// administer makes a change that needs a group without members. Once it is committed, then is
+// called with the lock, and answers. Otherwise failed is called without it.
+func (sg *shareGroup) administer(change func(*consumer.Change) error, then func(), failed func(error)) {
+	called := false
+	sg.enqueue(operation{alone: true, run: func(ch *consumer.Change) error {
+		if sg.size() > 0 {
+			return ErrNonEmptyGroup
+		}
+		sg.altered++
+		return change(ch)
+	}, then: func() {
+		called = true
+		then()
+	}, done: func(err error) {
+		if !called {
+			failed(cmp.Or(err, ErrNotCoordinator))
+		}
+	}})
+}
+
+// dropTopics removes the state in some of the group's topics, and passes these topics to done.
+func (sg *shareGroup) dropTopics(which func(share.Topic) bool, done func([]share.Topic, error)) {
+	var marked []share.Topic
+	answer := func(err error) { done(marked, err) }
+	sg.administer(func(ch *consumer.Change) error {
+		marked = sg.state.Delete(ch, which)
+		return nil
+	}, func() { sg.prepare(marked, answer) }, answer)
+}
+
+// delete is the first step of Coordinator.Delete for a group that is not deletable as it is.
+func (sg *shareGroup) delete(done func(error)) {
+	if sg.crowded() || sg.size() == 0 && len(sg.state.Topics()) == 0 {
+		sg.s.Reply(func() { done(ErrNotAvailable) })
+		return
+	}
+	sg.dropTopics(func(share.Topic) bool { return true }, func(_ []share.Topic, err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		sg.s.coordinator.Delete(sg.g.id, done)
+	})
+}
+
+// DeleteShareOffsets removes the state of a share group without members in the named topics. done
+// gets those of them in which it had any.
+func (c *Coordinator) DeleteShareOffsets(id string, names map[string]bool, done func([]share.Topic, error)) {
+	askShare(c, id, false, 0, done, func(sg *shareGroup, done func([]share.Topic, error)) {
+		sg.dropTopics(func(t share.Topic) bool { return names[t.Name] }, done)
+	})
+}
+
+// AlterShareOffsets carries out changes of the kind Reset for a share group without members, which
+// it creates if needed. done gets the outcome of each.
+func (c *Coordinator) AlterShareOffsets(id string, changes []ShareChange, done func([]error, error)) {
+	askShare(c, id, true, 0, done, func(sg *shareGroup, done func([]error, error)) {
+		failed := func(err error) { done(nil, err) }
+		sg.administer(func(ch *consumer.Change) error {
+			env, names := sg.env(), map[string]bool{}
+			for _, c := range changes {
+				if t := env.Topics.WithID(c.Topic); t != nil {
+					names[t.Name] = true
+				}
+			}
+			if slices.ContainsFunc(sg.state.Topics(), func(t share.Topic) bool { return t.Deleting && names[t.Name] }) {
+				return ErrNotAvailable
+			}
+			return sg.state.Alter(ch, env, slices.Sorted(maps.Keys(names)))
+		}, func() {
+			sg.call(changes, func(each []error) {
+				sg.s.Reply(func() { done(each, nil) })
+				sg.runQueue()
+			}, failed)
+		}, failed)
+	})
+}

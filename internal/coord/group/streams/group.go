@@ -1,0 +1,218 @@
+// Package streams is the state machine of a streams group (KIP-1071), whose members run the tasks
+// of a Kafka Streams application. It does no I/O. Like package consumer, it changes a group in
+// memory and adds the records to a consumer.Change.
+//
+//  1. Members bring a topology. With the cluster's topics it yields the tasks (layout.go).
+//  2. Each change of members, tasks or settings begins an epoch with a target (assignor.go).
+//  3. With their heartbeats, members move to the target (reconcile.go). A task is active at one
+//     member at most, and only that member can commit its offsets.
+//
+// A process has one directory for state, and one member for each thread. So it can't have two
+// copies of a task.
+package streams
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+)
+
+// Settings are the configs in force for a group.
+type Settings struct {
+	SessionTimeout    time.Duration // streams.session.timeout.ms
+	HeartbeatInterval time.Duration // streams.heartbeat.interval.ms
+	InitialDelay      time.Duration // streams.initial.rebalance.delay.ms
+	OffsetInterval    time.Duration // streams.task.offset.interval.ms
+	Standbys          int           // streams.num.standby.replicas
+	Warmups           int           // streams.num.warmup.replicas
+	AcceptableLag     int64         // streams.acceptable.recovery.lag
+	Tags              []string      // streams.rack.aware.assignment.tags
+	MaxSize           int           // group.streams.max.size
+}
+
+// Env has the inputs of a group's decisions.
+type Env struct {
+	Settings
+	Topics   *consumer.Topics
+	Now      time.Duration // monotonic
+	WallTime int64         // ms since 1970
+	// MaxDescribed limits the records of the topology and the members, in bytes. What members send
+	// must not raise Group.Bytes beyond MaxBytes either.
+	MaxDescribed, MaxBytes int
+}
+
+// member is a member as it has described itself.
+type member struct {
+	instance, rack       *string
+	clientID, clientHost string
+	rebalanceTimeout     int32 // ms
+	topologyEpoch        int32
+	process              string
+	endpoint             *kmsg.Endpoint
+	tags                 map[string]string
+	warmsUp              bool // it reports how far its copies are
+}
+
+// stored is the part of a group that follows from its records. It changes only through Replay.
+type stored struct {
+	epoch, targetEpoch int32
+	hash               int64 // of the inputs of the epoch's target
+	targetTime         int64 // ms since 1970
+	topology           Topology
+	members            map[string]member
+	target             map[string]tasks
+	current            map[string]current
+
+	shape     uint64                  // of the topology
+	subs      map[string]*Subtopology // by id
+	readers   map[string]string       // the subtopology of each input topic
+	statics   map[string]string       // members by instance id
+	holders   map[task][]string       // the members that have or are revoking a task, sorted
+	values    map[Key][]byte          // of the records
+	bytes     int
+	described int // see Env.MaxDescribed
+}
+
+// Group is a streams group.
+type Group struct {
+	id string
+	stored
+
+	// A new coordinator begins without these.
+	reports     map[string]report
+	reportBytes int
+	delayUntil  time.Duration
+	shutdownBy  string
+
+	// These save work, and Replay resets them.
+	layout    *layout
+	endpoints *endpoints
+	settled   bool   // the target fits the members, the layout and settings
+	settings  string // those that the target depends on
+	several   bool   // there is more than one process
+}
+
+// New returns a group without records.
+func New(id string) *Group {
+	return &Group{id: id, reports: map[string]report{}, stored: stored{
+		members: map[string]member{}, target: map[string]tasks{}, current: map[string]current{},
+		statics: map[string]string{}, holders: map[task][]string{}, values: map[Key][]byte{},
+	}}
+}
+
+// Written reports whether the group has records.
+func (g *Group) Written() bool { return len(g.values) > 0 }
+
+// Size returns the number of members.
+func (g *Group) Size() int { return len(g.members) }
+
+// Has reports whether the group has a member.
+func (g *Group) Has(id string) bool { return g.values[Key{kindMember, id}] != nil }
+
+// Epoch returns the epoch of a member.
+func (g *Group) Epoch(id string) int32 { return g.current[id].epoch }
+
+// Members returns the ids of the members, sorted.
+func (g *Group) Members() []string { return sortedKeys(g.members) }
+
+// Bytes returns about how much memory the group takes.
+func (g *Group) Bytes() int {
+	n := g.bytes
+	if g.endpoints != nil {
+		n += g.endpoints.bytes
+	}
+	return n + g.reportBytes
+}
+
+// Planned returns the number of tasks and their copies in the target.
+func (g *Group) Planned() (n int) {
+	for _, target := range g.target {
+		n += len(target)
+	}
+	return n
+}
+
+// Shrink releases the memory that maps keep for deleted entries.
+func (g *Group) Shrink() {
+	g.members, g.target, g.current = consumer.Shrunk(g.members), consumer.Shrunk(g.target), consumer.Shrunk(g.current)
+	g.statics, g.holders = consumer.Shrunk(g.statics), consumer.Shrunk(g.holders)
+	g.values, g.reports = consumer.Shrunk(g.values), consumer.Shrunk(g.reports)
+}
+
+// Reads reports whether the group has members, and a topic is one of their inputs.
+func (g *Group) Reads(topic string) bool {
+	_, ok := g.readers[topic]
+	return ok && len(g.members) > 0
+}
+
+// EmptySince returns when the last member left, in ms since 1970, or 0 if the group has members.
+func (g *Group) EmptySince() int64 {
+	if len(g.members) > 0 {
+		return 0
+	}
+	return g.targetTime
+}
+
+// Remove removes a member. Settle must follow.
+func (g *Group) Remove(ch *consumer.Change, id string) {
+	for _, kind := range []int16{kindCurrent, kindTarget, kindMember} {
+		g.put(ch, kind, id, nil)
+	}
+}
+
+// Settle begins a new epoch if the target's inputs have changed, or a warm-up has ended. It
+// computes the target if assigns is set, which says that a heartbeat has passed Begin.
+func (g *Group) Settle(ch *consumer.Change, env *Env, assigns bool) {
+	l, settings := g.refresh(env.Topics), fmt.Sprint(env.Standbys, env.Warmups, env.AcceptableLag, env.Tags)
+	if g.endpoints != nil {
+		g.endpoints.recent = false
+	}
+	if !g.Written() || g.settled && g.settings == settings {
+		return
+	}
+	var hash uint64 // stays 0 in an empty group, so that nothing changes EmptySince
+	outdated, processes := false, map[string]bool{}
+	for id, m := range g.members {
+		hash += hashOf("%q%q%q%q%t", *cmp.Or(m.instance, &id), m.process, *cmp.Or(m.rack, new(string)), m.tags, m.warmsUp)
+		outdated = outdated || g.target[id] == nil || g.warmedUp(id, env)
+		processes[m.process] = true
+	}
+	if g.several = len(processes) > 1; len(g.members) > 0 {
+		hash += hashOf("%v%s", l.tasks, settings)
+	}
+	if int64(hash) != g.hash || outdated && g.targetEpoch == g.epoch {
+		g.put(ch, kindGroup, "", encodeGroup(max(g.epoch, firstEpoch)+1, int64(hash)))
+	}
+	if g.targetEpoch != g.epoch {
+		if len(g.members) > 0 && (!assigns || env.Now < g.delayUntil) {
+			return
+		}
+		for _, s := range assign(g, env) {
+			g.put(ch, kindTarget, s.id, encodeTarget(s.target))
+		}
+		g.put(ch, kindTargetEpoch, "", consumer.EncodeEpoch(g.epoch, env.WallTime))
+	}
+	g.settled, g.settings = true, settings
+}
+
+// firstEpoch is the epoch of members that wait for the group's first target.
+const firstEpoch = 1
+
+func hashOf(format string, args ...any) uint64 {
+	sum := sha256.Sum256(fmt.Appendf(nil, format, args...))
+	return binary.BigEndian.Uint64(sum[:])
+}
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+
+func sortedSet[T cmp.Ordered](list []T) []T {
+	return slices.Compact(slices.Sorted(slices.Values(list)))
+}

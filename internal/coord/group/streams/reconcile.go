@@ -1,0 +1,128 @@
+package streams
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+)
+
+// States of a member, with Kafka's numbers.
+const (
+	stable     = 1
+	unrevoked  = 2 // it must give up tasks
+	unreleased = 3 // it waits for tasks that others have
+)
+
+// current is what a member has been told. An active task that becomes a standby in place is in both
+// assigned and revoking.
+type current struct {
+	epoch, previous    int32
+	state              int8
+	assigned, revoking tasks
+	since              map[task]int32 // the epoch in which the member got each active task
+	warming            bool           // assigned has warm-ups; Replay sets it
+}
+
+// role returns the most that the member may be doing with a task.
+func (c current) role(t task) role { return cmp.Or(c.revoking[t], c.assigned[t]) }
+
+// revoked reports whether a member that owns some tasks has given up what it must. owned is nil if
+// the member has not said.
+func (c current) revoked(owned tasks) bool {
+	return !c.revoking.some(func(t task, _ role) bool {
+		return owned == nil || owned[t] == active || owned[t] != none && c.assigned[t] == none
+	})
+}
+
+// reconcile moves the sender of a heartbeat towards its target. It gets the target's epoch at once,
+// unlike in Kafka. Then it gives up tasks, and gets the others as they become free. The result is
+// false if it has nothing to do, or has yet to give up tasks.
+func (g *Group) reconcile(ch *consumer.Change, hb *Heartbeat) bool {
+	id, epoch := hb.MemberID, max(g.targetEpoch, firstEpoch)
+	c, target := g.current[id], g.target[id]
+	if c.state == stable && c.epoch == epoch || !g.released(c, hb) {
+		return false
+	}
+	next := current{epoch: epoch, previous: hb.MemberEpoch, state: unrevoked, assigned: tasks{}, revoking: tasks{}, since: c.since}
+	for t, has := range c.assigned {
+		wants := target[t]
+		if wants == none || has == active && wants != active {
+			next.revoking[t] = has
+		}
+		if wants == active {
+			next.assigned[t] = has // Revoking a standby would discard its state in memory.
+		} else if wants != none {
+			next.assigned[t] = wants
+		}
+	}
+	if g.released(next, hb) {
+		next.state, next.revoking, next.since = stable, nil, map[task]int32{}
+		for t, wants := range target {
+			switch {
+			case next.assigned[t] == wants:
+				next.since[t] = c.since[t]
+			case g.free(id, t, wants):
+				next.assigned[t], next.since[t] = wants, epoch
+			default:
+				next.state = unreleased
+			}
+		}
+	}
+	g.put(ch, kindCurrent, id, next.encode())
+	return true
+}
+
+// released reports whether a heartbeat proves that its sender has given up what c demands. It must
+// have the epoch that came with the demand. Any other one may be a late copy from before the member
+// got these tasks.
+func (g *Group) released(c current, hb *Heartbeat) bool {
+	if !c.revoked(hb.owned) {
+		return false
+	}
+	r := g.reports[hb.MemberID]
+	r.early = len(c.revoking) > 0 && hb.MemberEpoch != c.epoch && g.current[hb.MemberID].epoch != away
+	g.reports[hb.MemberID] = r
+	return !r.early
+}
+
+// mustRepeat reports, once, that a member must list its tasks again, because it did so too early.
+// Java repeats unchanged lists only after an error.
+func (g *Group) mustRepeat(hb *Heartbeat) bool {
+	r := g.reports[hb.MemberID]
+	if !r.early || hb.owned != nil {
+		return false
+	}
+	r.early = false
+	g.reports[hb.MemberID] = r
+	return true
+}
+
+// free reports whether a member can have a task in a role.
+func (g *Group) free(id string, t task, r role) bool {
+	return !slices.ContainsFunc(g.holders[t], func(other string) bool {
+		twice := r == active && g.current[other].role(t) == active
+		return other != id && (twice || g.members[other].process == g.members[id].process)
+	})
+}
+
+// Revoking reports whether a member must give up tasks, and how long it may take.
+func (g *Group) Revoking(id string) (timeout time.Duration, must bool) {
+	return time.Duration(g.members[id].rebalanceTimeout) * time.Millisecond, len(g.current[id].revoking) > 0
+}
+
+// CheckCommit returns nil if a member may commit the offset of a partition: it has had the
+// partition's task since the given epoch. A topic that belongs to no task needs the present epoch.
+func (g *Group) CheckCommit(id string, epoch int32, topic string, partition int32) error {
+	c := g.current[id]
+	since, has := c.epoch, true
+	if sub, ok := g.readers[topic]; ok {
+		since, has = c.since[task{sub, partition}]
+	}
+	if !has || epoch < since || epoch > c.epoch {
+		return fmt.Errorf("%w: it has not had the task of %s-%d since epoch %d", consumer.ErrStaleMemberEpoch, topic, partition, epoch)
+	}
+	return nil
+}

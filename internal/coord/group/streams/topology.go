@@ -1,0 +1,168 @@
+package streams
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+)
+
+// Short names for the parts of a request.
+type (
+	Topology    = kmsg.StreamsGroupHeartbeatRequestTopology
+	Subtopology = kmsg.StreamsGroupHeartbeatRequestTopologySubtopology
+	copartition = kmsg.StreamsGroupHeartbeatRequestTopologySubtopologyCopartitionGroup
+)
+
+// ErrInvalidTopology means that no topics could make a topology work (STREAMS_INVALID_TOPOLOGY).
+var ErrInvalidTopology = errors.New("the topology is invalid")
+
+func names(topics []kmsg.TopicInfo) (list []string) {
+	for _, t := range topics {
+		list = append(list, t.Topic)
+	}
+	return list
+}
+
+// inputs returns the topics that a subtopology reads.
+func inputs(s *Subtopology) []string {
+	return slices.Concat(s.SourceTopics, names(s.RepartitionSourceTopics))
+}
+
+// TopicsOf returns all topics that a topology names, sorted. t may be nil.
+func TopicsOf(t *Topology) (all []string) {
+	if t != nil {
+		for _, s := range t.Subtopologies {
+			all = append(all, slices.Concat(inputs(&s), s.RepartitionSinkTopics, names(s.StateChangelogTopics))...)
+		}
+	}
+	return sortedSet(all)
+}
+
+// joined returns the topics of a copartition group, which must have equal numbers of partitions.
+func joined(s *Subtopology, c copartition) (topics []string) {
+	for _, i := range sortedSet(c.SourceTopics) {
+		topics = append(topics, s.SourceTopics[i])
+	}
+	for _, i := range sortedSet(c.RepartitionSourceTopics) {
+		topics = append(topics, s.RepartitionSourceTopics[i].Topic)
+	}
+	return sortedSet(topics)
+}
+
+// checkTopology finds the faults that do not depend on the cluster's topics.
+func checkTopology(t *Topology) error {
+	seen := map[string]bool{}
+	for _, s := range t.Subtopologies {
+		outside := func(list []int16, n int) bool {
+			return slices.ContainsFunc(list, func(i int16) bool { return i < 0 || int(i) >= n })
+		}
+		var why string
+		switch {
+		case len(s.SourceTopicRegex) > 0:
+			return fmt.Errorf("%w: regular expressions for source topics need group.protocol=classic", consumer.ErrInvalidRequest)
+		case seen[s.SubtopologyID] || len(s.SubtopologyID) > consumer.MaxName:
+			why = "has an id that is repeated or too long"
+		case len(s.SourceTopics)+len(s.RepartitionSourceTopics) == 0:
+			why = "reads no topic"
+		case len(s.CopartitionGroups) > 64+len(s.SourceTopics)+len(s.RepartitionSourceTopics):
+			why = "has too many copartition groups"
+		case slices.ContainsFunc(s.StateChangelogTopics, func(t kmsg.TopicInfo) bool { return t.NumPartitions != 0 }):
+			why = "sets the number of partitions of a changelog"
+		case slices.ContainsFunc(s.RepartitionSourceTopics, func(t kmsg.TopicInfo) bool { return t.NumPartitions < 0 }):
+			why = "has a negative number of partitions"
+		case slices.ContainsFunc(s.CopartitionGroups, func(c copartition) bool {
+			return outside(c.SourceTopics, len(s.SourceTopics)) || outside(c.RepartitionSourceTopics, len(s.RepartitionSourceTopics))
+		}):
+			why = "copartitions a topic that it does not read"
+		}
+		if seen[s.SubtopologyID] = true; why != "" {
+			return fmt.Errorf("%w: subtopology %.40q %s", ErrInvalidTopology, s.SubtopologyID, why)
+		}
+	}
+	counts := propagate(t, givenCounts(t, func(string) int32 { return 1 }))
+	for _, s := range t.Subtopologies {
+		for _, r := range s.RepartitionSourceTopics {
+			if counts[r.Topic] == 0 {
+				return fmt.Errorf("%w: the number of partitions of %s can't be derived, because no source topic leads to it", ErrInvalidTopology, r.Topic)
+			}
+		}
+	}
+	return nil
+}
+
+// givenCounts returns the numbers of partitions of source topics, and those that the topology sets.
+func givenCounts(t *Topology, ofSource func(name string) int32) map[string]int32 {
+	given := map[string]int32{}
+	for _, s := range t.Subtopologies {
+		for _, name := range s.SourceTopics {
+			given[name] = ofSource(name)
+		}
+		for _, r := range s.RepartitionSourceTopics {
+			if r.NumPartitions > 0 {
+				given[r.Topic] = r.NumPartitions
+			}
+		}
+	}
+	return given
+}
+
+// propagate adds the other repartition topics to counts, each with the largest count that leads to
+// it. The largest counts go first, so each subtopology is visited once, also in a cycle.
+func propagate(t *Topology, counts map[string]int32) map[string]int32 {
+	readers, visited := map[string][]int{}, make([]bool, len(t.Subtopologies))
+	for i := range t.Subtopologies {
+		for _, name := range inputs(&t.Subtopologies[i]) {
+			readers[name] = append(readers[name], i)
+		}
+	}
+	stack := sortedKeys(counts)
+	slices.SortStableFunc(stack, func(a, b string) int { return cmp.Compare(counts[a], counts[b]) })
+	for len(stack) > 0 {
+		name := stack[len(stack)-1]
+		stack = stack[:len(stack)-1]
+		for _, i := range readers[name] {
+			if visited[i] {
+				continue
+			}
+			visited[i] = true
+			for _, sink := range t.Subtopologies[i].RepartitionSinkTopics {
+				if counts[sink] == 0 {
+					counts[sink], stack = counts[name], append(stack, sink)
+				}
+			}
+		}
+	}
+	return counts
+}
+
+// shape returns the same number for topologies that differ only in the order of their lists, or in
+// the configs and replication factors of their topics.
+func shape(t *Topology) uint64 {
+	sum := uint64(t.Epoch)
+	for _, s := range t.Subtopologies {
+		id := s.SubtopologyID
+		sum += hashOf("%q%q%q%q", id, sortedSet(s.SourceTopics), sortedSet(s.RepartitionSinkTopics), sortedSet(names(s.StateChangelogTopics)))
+		for _, r := range s.RepartitionSourceTopics {
+			sum += hashOf("%d%q%q", r.NumPartitions, id, r.Topic)
+		}
+		for _, c := range s.CopartitionGroups {
+			sum += hashOf("%q%q", id, joined(&s, c))
+		}
+	}
+	return sum
+}
+
+// few lists the first of some names.
+func few(list []string) string {
+	const most = 3
+	if len(list) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(list[:most], ", "), len(list)-most)
+	}
+	return strings.Join(list, ", ")
+}

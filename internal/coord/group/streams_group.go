@@ -1,0 +1,315 @@
+package group
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+	"github.com/chronik-go/chronik/internal/coord/group/streams"
+)
+
+// streamsGroup is the state of a streams group (KIP-1071). It implements protocol and kind.
+type streamsGroup struct {
+	membership
+	state *streams.Group
+	env   *streams.Env // of the change that is being made
+}
+
+var (
+	errIsStreamsGroup = fmt.Errorf("%w of this type: the id belongs to a streams group", ErrGroupNotFound)
+	errNoStreamsGroup = fmt.Errorf("%w of this type: it is not a streams group, and only an empty classic group can become one", ErrGroupNotFound)
+)
+
+func newStreamsGroup(s *shard, g *group) *streamsGroup {
+	sg := &streamsGroup{state: streams.New(g.id)}
+	sg.membership = newMembership(s, g, sg)
+	return sg
+}
+
+// findStreamsGroup returns a streams group that takes another request. For a member that joins, it
+// makes one of a new or empty classic group.
+func (s *shard) findStreamsGroup(id string, joins bool) (*streamsGroup, error) {
+	find := s.find
+	if joins {
+		find = s.findOrCreate
+	}
+	g, err := find(id)
+	switch {
+	case err != nil:
+		return nil, err
+	case g.streams != nil && g.streams.crowded():
+		return nil, ErrNotAvailable
+	case g.streams != nil:
+	case !joins || !g.isClassic() || len(g.classic.members) > 0:
+		return nil, errNoStreamsGroup
+	case !g.classic.deletable() || !g.deleteLeftovers(s):
+		return nil, ErrNotAvailable
+	default:
+		g.streams = newStreamsGroup(s, g)
+	}
+	return g.streams, nil
+}
+
+// replayStreams replays a record of a streams group.
+func (s *shard) replayStreams(key, value []byte) error {
+	id, k, err := streams.ParseKey(key)
+	if err != nil {
+		return err
+	}
+	g := s.groups[id]
+	if g == nil {
+		g = s.create(id) // Loaded discards it if it has only tombstones.
+	}
+	if g.streams == nil {
+		g.streams = newStreamsGroup(s, g)
+	}
+	if err = g.streams.state.Replay(k, value); !g.streams.state.Written() {
+		g.streams = nil
+	}
+	return err
+}
+
+// StreamsHeartbeat handles the heartbeat of a streams group's member, with which it also joins and
+// leaves. The caller must handle streams.ErrUnconfirmed.
+func (c *Coordinator) StreamsHeartbeat(hb streams.Heartbeat, done func(streams.Answer, error)) {
+	var a streams.Answer
+	if err := hb.Check(); err != nil {
+		done(a, err)
+		return
+	}
+	askRecent(c, hb.Group, c.heartbeatAge(), done, func(s *shard, done func(streams.Answer, error)) {
+		sg, err := s.findStreamsGroup(hb.Group, hb.MemberEpoch == 0)
+		if err != nil {
+			s.Reply(func() { done(a, err) })
+			return
+		}
+		op := operation{
+			member: hb.MemberID,
+			run:    func(ch *consumer.Change) error { return sg.state.Begin(ch, sg.env, &hb) },
+			done:   func(err error) { done(a, err) },
+		}
+		if hb.MemberEpoch < 0 {
+			a.Default()
+			a.MemberID, a.MemberEpoch, a.Status = hb.MemberID, hb.MemberEpoch, []streams.Status{}
+		} else {
+			op.assigned = func(ch *consumer.Change) (err error) {
+				if a, err = sg.state.Answer(ch, sg.env, &hb); err == nil {
+					sg.watch(hb.MemberID, sg.env.SessionTimeout, a.Stepped)
+				}
+				return err
+			}
+		}
+		sg.enqueue(op)
+	})
+}
+
+// StreamsMeasured passes end offsets to streams.Group.Measured, if this node still has the group.
+func (c *Coordinator) StreamsMeasured(id, member string, ends []kmsg.TaskOffset) {
+	askError(c, id, c.heartbeatAge(), func(error) {}, func(s *shard, done func(error)) {
+		sg, err := s.findStreamsGroup(id, false)
+		if err == nil {
+			sg.state.Measured(member, ends)
+		}
+		s.Reply(func() { done(err) })
+	})
+}
+
+// watch renews a member's session, and starts or stops the time that it has to give up tasks.
+func (sg *streamsGroup) watch(id string, session time.Duration, anew bool) {
+	se := sg.renew(id, session)
+	if timeout, must := sg.state.Revoking(id); !must {
+		sg.s.StopTimer(&se.rebalance)
+	} else if anew || !se.rebalance.IsSet() {
+		se.waitEnd = sg.s.coordinator.Now() + timeout
+		sg.s.SetTimer(&se.rebalance, se.waitEnd)
+	}
+}
+
+// DescribeStreams describes a streams group. If there is none with this id, done gets
+// ErrGroupNotFound.
+func (c *Coordinator) DescribeStreams(id string, done func(streams.Description, error)) {
+	var d streams.Description
+	if id == "" {
+		done(d, ErrInvalidGroupID)
+		return
+	}
+	ask(c, id, done, func(s *shard, done func(streams.Description, error)) {
+		sg, err := s.findStreamsGroup(id, false)
+		if err != nil {
+			s.Reply(func() { done(d, err) })
+			return
+		}
+		sg.enqueue(operation{run: func(*consumer.Change) error {
+			if d = sg.state.Describe(sg.env); !sg.state.Written() {
+				return ErrGroupNotFound
+			}
+			return nil
+		}, done: func(err error) { done(d, err) }})
+	})
+}
+
+// joinClassic makes an empty streams group a classic one with the same offsets, and then handles
+// the join again. It returns an error, or answers with done.
+func (sg *streamsGroup) joinClassic(req *JoinRequest, done func(JoinResult, error)) error {
+	if sg.crowded() {
+		return ErrNotAvailable
+	}
+	s, g := sg.s, sg.g
+	var classic *classicGroup
+	sg.enqueue(operation{alone: true, run: func(ch *consumer.Change) error {
+		switch {
+		case sg.size() > 0:
+			return ErrInconsistentProtocol
+		case req.Member != "":
+			return ErrUnknownMember
+		}
+		sg.settle(ch, false)
+		left := sg.state.EmptySince()
+		if sg.state.Clear(ch); left > 0 && g.hasOffsets() { // as in makeEmptyClassic
+			classic = s.newClassicGroup(g, left)
+			classic.consumersLeft = left
+			ch.Records = append(ch.Records, consumer.Record(classic.record(g.id)))
+		}
+		return nil
+	}, then: func() { g.classic = cmp.Or(classic, g.classic) }, done: func(err error) {
+		if err != nil {
+			done(JoinResult{Member: req.Member}, err)
+			return
+		}
+		s.coordinator.Join(*req, done)
+	}})
+	return nil
+}
+
+// The methods of protocol.
+
+func (sg *streamsGroup) active() bool          { return sg.g.streams == sg }
+func (sg *streamsGroup) size() int             { return sg.state.Size() }
+func (sg *streamsGroup) has(id string) bool    { return sg.state.Has(id) }
+func (sg *streamsGroup) epoch(id string) int32 { return sg.state.Epoch(id) }
+
+func (sg *streamsGroup) remove(ch *consumer.Change, id string) { sg.state.Remove(ch, id) }
+func (sg *streamsGroup) settle(ch *consumer.Change, assigns bool) {
+	sg.state.Settle(ch, sg.env, assigns)
+}
+
+func (sg *streamsGroup) late(se *session) bool {
+	_, must := sg.state.Revoking(se.id)
+	if must {
+		sg.s.log.Info("a member has not given its tasks back in time", "group", sg.g.id, "member", se.id, "epoch", sg.epoch(se.id))
+	}
+	return must
+}
+
+func (sg *streamsGroup) begin() func(*consumer.Change) ([]coord.Record, error) {
+	c, before, planned := sg.s.coordinator, sg.state.Bytes(), sg.state.Planned()
+	sg.env = &streams.Env{Settings: c.cfg.Streams(sg.g.id), Topics: c.topics(), Now: c.Now(), WallTime: c.WallTime(),
+		MaxDescribed: c.cfg.Limits.GroupBytes, MaxBytes: before + min(c.freeMemory(), math.MaxInt-before)}
+	return func(ch *consumer.Change) (records []coord.Record, err error) {
+		room := c.reserveMemory()
+		if sg.state.Planned() > 2*planned { // The reserve is for applications that run already.
+			room = c.freeMemory()
+		}
+		if sg.state.Bytes()-before > room {
+			return nil, errNoMemory
+		}
+		if sg.state.Written() {
+			records = classicKind{sg.g}.tombstones()
+		}
+		return append(records, logRecords(ch.Records)...), nil
+	}
+}
+
+func (sg *streamsGroup) ended(err error, proceed func()) {
+	if err == nil && sg.state.Written() && sg.g.classic.hasRecord() {
+		sg.g.classic = sg.s.newClassicGroup(sg.g, sg.s.coordinator.WallTime())
+	}
+	if errors.Is(err, errNoMemory) {
+		sg.state.Shrink()
+	}
+	proceed()
+}
+
+func (sg *streamsGroup) idle() {
+	sg.env = nil // It would keep old topics in memory.
+	if !sg.inUse() && !sg.state.Written() {
+		sg.g.streams = nil
+	}
+}
+
+// The methods of kind.
+
+func (sg *streamsGroup) listed() Listed {
+	return Listed{sg.g.id, TypeStreams, sg.state.State(sg.s.coordinator.topics()), TypeStreams}
+}
+
+func (sg *streamsGroup) hasOnlyOffsets() bool             { return false }
+func (sg *streamsGroup) deletable() bool                  { return !sg.inUse() }
+func (sg *streamsGroup) tombstones() []coord.Record       { return logRecords(sg.state.Tombstones()) }
+func (sg *streamsGroup) memory() int                      { return sg.state.Bytes() + memberBytes*sg.size() }
+func (sg *streamsGroup) unloaded(*shard)                  { sg.failQueue() }
+func (sg *streamsGroup) changing() bool                   { return false }
+func (sg *streamsGroup) checkDeleteOffsets() error        { return nil }
+func (sg *streamsGroup) subscriptions() func(string) bool { return sg.state.Reads }
+
+func (sg *streamsGroup) loaded(s *shard) {
+	timeout := s.coordinator.cfg.Streams(sg.g.id).SessionTimeout
+	for _, id := range sg.state.Members() {
+		sg.watch(id, timeout, true)
+	}
+}
+
+// resume settles an empty group. The log may lack the end of its last change, with EmptySince.
+func (sg *streamsGroup) resume(*shard) {
+	if sg.size() == 0 {
+		sg.enqueue(operation{run: func(*consumer.Change) error { return nil }, done: func(error) {}})
+	}
+}
+
+func (sg *streamsGroup) checkCommit(_ *shard, req *CommitRequest) error {
+	const withEpochs = 9 // the version of OffsetCommit
+	switch {
+	case req.Generation < 0 && sg.size() == 0:
+		return nil // The sender is an administrator.
+	case !sg.has(req.Member):
+		return ErrUnknownMember
+	case req.Version < withEpochs:
+		return consumer.ErrUnsupportedVersion
+	}
+	for _, p := range req.Partitions {
+		if err := sg.state.CheckCommit(req.Member, req.Generation, p.Topic, p.Partition); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (sg *streamsGroup) checkTransactional(s *shard, req *TxnCommitRequest) error {
+	return checkAsCommit(sg, s, req)
+}
+
+func (sg *streamsGroup) checkFetch(req *FetchRequest) error {
+	switch {
+	case req.Member == nil && req.Epoch < 0:
+	case req.Member == nil || !sg.has(*req.Member):
+		return ErrUnknownMember
+	case req.Epoch != sg.epoch(*req.Member):
+		return consumer.ErrStaleMemberEpoch
+	}
+	return nil
+}
+
+func (sg *streamsGroup) retention(*shard) func(string, *offset) (int64, bool) {
+	if sg.writing {
+		return nil
+	}
+	return func(topic string, o *offset) (int64, bool) {
+		return max(o.committed, sg.state.EmptySince()), !sg.state.Reads(topic)
+	}
+}

@@ -1,0 +1,203 @@
+package group
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// Versions of TxnOffsetCommit.
+const (
+	txnCommitJoins  = 5 // The group's partition of __consumer_offsets joins the transaction with the commit (KIP-890).
+	txnCommitErrors = 6 // The client knows the errors ErrGroupNotFound and consumer.ErrStaleMemberEpoch (KIP-1319).
+)
+
+// TxnCommitRequest is the request to commit offsets in a producer's transaction.
+type TxnCommitRequest struct {
+	Group string
+	// Generation is a generation or member epoch. Clients that do not identify themselves, as those
+	// of versions below 3, send -1, no member and no instance. Any group accepts that.
+	Generation int32
+	Member     string
+	Instance   *string
+
+	TransactionalID string
+	ProducerID      int64
+	Epoch           int16
+	// Version is the version of TxnOffsetCommit. Before 5, the client has added the group to the
+	// transaction already (AddOffsetsToTxn).
+	Version    int16
+	Partitions []CommitPartition
+}
+
+// CommitTransactional commits offsets which become the group's when the producer's transaction is
+// committed. done gets an error for the request, or one for each partition, which is nil if its
+// offset is in the log.
+//
+// Errors are also those of Config.Join, partition.ErrTransaction and
+// partition.ErrInvalidProducerEpoch. ErrLoading may also mean that the transaction's coordinator
+// can't be asked at the moment.
+func (c *Coordinator) CommitTransactional(req TxnCommitRequest, done func(each []error, err error)) {
+	switch {
+	case req.Group == "":
+		done(nil, ErrInvalidGroupID)
+		return
+	case c.cfg.Join == nil:
+		done(nil, ErrNotAvailable)
+		return
+	}
+	c.checkedTransactional(&req, done, func(asked *shard, done func([]error, error)) error {
+		join := partition.JoinRequest{ID: req.TransactionalID, ProducerID: req.ProducerID, Epoch: req.Epoch,
+			Topic: Topic, TopicID: topicID(c.topics(), Topic), Partition: asked.Partition(), Add: req.Version >= txnCommitJoins}
+		turn, answered := asked.transaction(req.ProducerID).beginCommit(func() { asked.forgetUnused(req.ProducerID) })
+		answered = asked.Callback(answered)
+		answer := func(each []error, err error) {
+			answered()
+			done(each, err)
+		}
+		asked.Reply(func() {
+			c.cfg.Join(join, func(number int64, err error) {
+				if err != nil {
+					answer(nil, joinError(err))
+					return
+				}
+				// The member may have lost its partitions meanwhile.
+				c.checkedTransactional(&req, answer, func(s *shard, done func([]error, error)) error {
+					if s != asked {
+						return ErrNotCoordinator // A shard that was loaded since does not know which transactions have begun before. See writePending.
+					}
+					return s.writePending(&req, number, turn, done)
+				})
+			})
+		})
+		return nil
+	})
+}
+
+// joinError returns the client's error if Config.Join fails with err.
+func joinError(err error) error {
+	if errors.Is(err, multiraft.ErrOverloaded) || errors.Is(err, multiraft.ErrStopped) {
+		return ErrLoading // The client tries again, without looking for the group's coordinator.
+	}
+	return err
+}
+
+// checkedTransactional calls f, with the shard's lock held, if the sender of a commit may commit
+// offsets of the group. If this check or f returns an error, the error is the answer.
+func (c *Coordinator) checkedTransactional(req *TxnCommitRequest, done func([]error, error), f func(s *shard, done func([]error, error)) error) {
+	ask(c, req.Group, done, func(s *shard, done func([]error, error)) {
+		g, err := s.find(req.Group)
+		switch {
+		case errors.Is(err, ErrGroupNotFound) && req.Generation < 0:
+			err = nil
+		case errors.Is(err, ErrGroupNotFound) && req.Version < txnCommitErrors:
+			err = ErrIllegalGeneration
+		case err != nil:
+		case g.kind().changing():
+			if err = s.afterDowngrade(g, func(err error) {
+				if err != nil {
+					done(nil, err)
+					return
+				}
+				c.checkedTransactional(req, done, f)
+			}); err == nil {
+				return
+			}
+		default:
+			err = s.checkTransactional(g, req)
+		}
+		if err == nil {
+			err = f(s, done)
+		}
+		if err != nil {
+			s.Reply(func() { done(nil, err) })
+		}
+	})
+}
+
+// checkTransactional returns nil if the sender of a commit in a transaction may commit offsets of
+// the group. Unlike other commits, these are allowed during a rebalance, and do not renew a
+// session.
+func (s *shard) checkTransactional(g *group, req *TxnCommitRequest) error {
+	if req.Generation < 0 && req.Member == "" && req.Instance == nil {
+		return nil
+	}
+	return g.kind().checkTransactional(s, req)
+}
+
+func (c *classicGroup) checkTransactional(req *TxnCommitRequest) error {
+	if req.Generation < 0 && c.state == Empty {
+		return nil
+	}
+	m, err := c.find(req.Member, req.Instance)
+	if err == nil && !c.isCurrent(m, req.Generation) {
+		err = ErrIllegalGeneration
+	}
+	return err
+}
+
+// writePending writes the offsets of a commit that is allowed. It returns an error, or answers with
+// done. number is that of the transaction to which the coordinator has assigned the commit. turn
+// is the result of beginCommit.
+func (s *shard) writePending(req *TxnCommitRequest, number, turn int64, done func([]error, error)) error {
+	// The coordinator's answer may have been on its way for long. The partition refuses a commit
+	// whose transaction has ended, unless the next one has begun there with the same epoch.
+	t := s.transaction(req.ProducerID)
+	if req.Epoch < t.epoch {
+		return partition.ErrInvalidProducerEpoch // Unlike the next error, clients recover from it.
+	}
+	// An older client adds the group to a transaction only after the markers of the one before.
+	// So its commit from before a marker belongs to an ended transaction, whatever its number is.
+	// The error is final, because a second attempt would join the next transaction.
+	if number < t.number || turn <= t.marked && req.Version < txnCommitJoins {
+		return fmt.Errorf("%w: the transaction of producer %d to which the commit belongs has ended", partition.ErrTransaction, req.ProducerID)
+	}
+	if turn < t.written {
+		// The producer has probably repeated this commit and gone on. Written now, the commit would
+		// take offsets back. A client that still waits for it tries again.
+		return ErrLoading
+	}
+	g, err := s.findOrCreate(req.Group)
+	if err != nil {
+		return err
+	}
+	if most := s.coordinator.cfg.Limits.PendingOffsets; max(len(t.offsets), g.pending.count)+len(req.Partitions) > most {
+		s.log.Warn("a commit in a transaction is refused: too many offsets wait for the ends of transactions", "group", g.id, "producer", req.ProducerID,
+			"transaction", len(t.offsets), "group_total", g.pending.count, "limit", most)
+		s.discardUnused(g)
+		return ErrNotAvailable
+	}
+	w := s.newCommitWrite(req.Partitions, -1, done)
+	for i, tp := range w.partitions {
+		w.bytes += pendingSize(tp, w.offsets[i]) + g.keyBytes()
+	}
+	w.append = func(records []coord.Record, then func(int64, error), dropped func(error)) {
+		t.number, t.written = number, turn
+		in := coord.Transaction{Transaction: partition.Transaction{ID: req.TransactionalID, Number: number}, ProducerID: req.ProducerID, Epoch: req.Epoch}
+		s.AppendTransactional(in, records, then, dropped)
+	}
+	w.put = func(tp record.TopicPartition, o *offset) { s.putPending(req.ProducerID, g, tp, o) }
+	return s.writeCommit(g, w)
+}
+
+// EndTransaction ends a producer's transaction in a partition of __consumer_offsets. The offsets
+// that it has committed become those of their groups, or are dropped. done gets nil once requests
+// for offsets see that, ErrLoading or ErrNotCoordinator, or an error of partition.EndTransaction.
+// After an error the caller asks again.
+func (c *Coordinator) EndTransaction(index int32, e partition.Ending, done func(error)) {
+	coord.AskPartition(c.Runtime, index, func(_ struct{}, err error) { done(err) }, func(st coord.State, done func(struct{}, error)) {
+		s := st.(*shard)
+		answer := func(err error) { s.Reply(func() { done(struct{}{}, err) }) }
+		s.EndTransaction(e, func(at int64, err error) {
+			if err == nil && at >= 0 {
+				s.transaction(e.ProducerID).epoch = e.Epoch
+				s.endTransaction(e.ProducerID, e.Commit)
+			}
+			answer(err)
+		}, answer)
+	})
+}

@@ -1,0 +1,147 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// OffsetCommit (key 8), 2–10.
+//
+// v2  retention time, until v4 (KIP-211)
+// v3  throttle time
+// v6  leader epochs (KIP-320)
+// v7  static members (KIP-345)
+// v8  flexible
+// v9  error 69 for an unknown group (KIP-848)
+// v10 topic ids (KIP-848)
+//
+// Partitions that do not exist are refused before the coordinator is asked (error 3, or 100 for a
+// topic id).
+
+func init() {
+	serve(api{
+		key: 8, min: 2, max: 10, handle: handleOffsetCommit,
+		access:  []need{{auth.Read, auth.Group}, {auth.Read, auth.Topic}},
+		request: wire.Parse("s 1+ 4 1+ s 7+ s 2-4 8 [ 0-9 s 10+ u [ 4 8 6+ 4 s ] ]"),
+		answer:  wire.Parse("3+ 4 [ 0-9 s 10+ u [ 4 2 ] ]"),
+	})
+}
+
+func handleOffsetCommit(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.OffsetCommitRequest)
+	may := b.permit(rc, auth.Read, auth.Group, req.Group)
+	if !may.given {
+		b.metrics.refusal(rc.Key, kerr.GroupAuthorizationFailed)
+		resp := kmsg.NewPtrOffsetCommitResponse()
+		for i := range req.Topics {
+			resp.Topics = append(resp.Topics, refusedCommit(&req.Topics[i], kerr.GroupAuthorizationFailed))
+		}
+		return resp, nil
+	}
+	img := b.cfg.Cluster.Image()
+	_, restore := withhold[kmsg.OffsetCommitRequestTopic, kmsg.OffsetCommitResponseTopic](b, rc, auth.Read, &req.Topics, func(t *kmsg.OffsetCommitRequestTopic) (string, bool) {
+		return nameOf(img, rc.Version >= 10, t.Topic, t.TopicID)
+	})
+	resp, err := b.commitOffsets(ctx, rc, may, img, req)
+	if err == nil {
+		restore(&resp.Topics, func(t *kmsg.OffsetCommitRequestTopic) kmsg.OffsetCommitResponseTopic {
+			return refusedCommit(t, withheldFor(img, rc.Version >= 10, t.Topic, t.TopicID))
+		})
+	}
+	return resp, err
+}
+
+func refusedCommit(t *kmsg.OffsetCommitRequestTopic, k *kerr.Error) kmsg.OffsetCommitResponseTopic {
+	out := kmsg.OffsetCommitResponseTopic{Topic: t.Topic, TopicID: t.TopicID, Partitions: []kmsg.OffsetCommitResponseTopicPartition{}}
+	for i := range t.Partitions {
+		out.Partitions = append(out.Partitions, kmsg.OffsetCommitResponseTopicPartition{Partition: t.Partitions[i].Partition, ErrorCode: k.Code})
+	}
+	return out
+}
+
+// commitOffsets commits the offsets that the client may commit.
+func (b *Broker) commitOffsets(ctx context.Context, rc *RequestContext, may permit, img *metadata.Image, req *kmsg.OffsetCommitRequest) (*kmsg.OffsetCommitResponse, error) {
+	answer, err := b.fromCoordinator(ctx, rc, may, req.Group, b.cfg.RequestTimeout, req)
+	if answer != nil {
+		return answer.(*kmsg.OffsetCommitResponse), nil
+	}
+	if err == nil {
+		img, err = b.presentImage(ctx)
+	}
+	commit := group.CommitRequest{Group: req.Group, Generation: req.Generation, Member: req.MemberID, Instance: req.InstanceID, RetentionMs: -1, Version: rc.Version}
+	if rc.Version <= 4 {
+		commit.RetentionMs = req.RetentionTimeMillis
+	}
+	resp := kmsg.NewPtrOffsetCommitResponse()
+	resp.Topics = make([]kmsg.OffsetCommitResponseTopic, len(req.Topics))
+	c := &offsetCommit{b: b, rc: rc}
+	for i := range req.Topics {
+		rt, ot := &req.Topics[i], &resp.Topics[i]
+		ot.Topic, ot.TopicID = rt.Topic, rt.TopicID
+		ot.Partitions = make([]kmsg.OffsetCommitResponseTopicPartition, len(rt.Partitions))
+		t, kerror := findTopic(img, rc.Version >= 10, rt.Topic, rt.TopicID)
+		for j := range rt.Partitions {
+			rp, op := &rt.Partitions[j], &ot.Partitions[j]
+			op.Partition = rp.Partition
+			p := group.CommitPartition{Partition: rp.Partition, Offset: rp.Offset, LeaderEpoch: -1}
+			if rc.Version >= 6 {
+				p.LeaderEpoch = rp.LeaderEpoch
+			}
+			c.add(t, kerror, p, rp.Metadata, &op.ErrorCode)
+		}
+	}
+	commit.Partitions = c.partitions
+	c.write(ctx, err, func(done func([]error, error)) { b.cfg.Groups.Commit(commit, done) })
+	return resp, nil
+}
+
+// offsetCommit has the offsets that a request commits. Each comes with the place of its error code
+// in the answer.
+type offsetCommit struct {
+	b          *Broker
+	rc         *RequestContext
+	partitions []group.CommitPartition
+	codes      []*int16
+}
+
+// add adds the offset of a partition of t. If there is no such topic, as kerror says, or no such
+// partition, that is answered at once.
+func (c *offsetCommit) add(t *metadata.Topic, kerror *kerr.Error, p group.CommitPartition, text *string, code *int16) {
+	if kerror == nil {
+		_, kerror = findPartition(t, p.Partition)
+	}
+	if kerror != nil {
+		*code, _ = c.b.refusal(c.rc, kerror)
+		return
+	}
+	if p.Topic, p.TopicID = t.Name, t.ID; text != nil {
+		p.Metadata = *text
+	}
+	c.partitions, c.codes = append(c.partitions, p), append(c.codes, code)
+}
+
+// write has the coordinator commit the offsets, and answers. An err says why this node can't do
+// that.
+func (c *offsetCommit) write(ctx context.Context, err error, commit func(done func([]error, error))) {
+	if len(c.partitions) == 0 {
+		return
+	}
+	var each []error
+	if err == nil {
+		each, err = wait(c.b, ctx, c.b.cfg.RequestTimeout, commit)
+	}
+	for i, code := range c.codes {
+		e := err
+		if e == nil {
+			e = each[i]
+		}
+		*code, _ = c.b.refusal(c.rc, e)
+	}
+}

@@ -1,0 +1,161 @@
+package broker
+
+import (
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// FindCoordinator (key 10), 0–6.
+//
+// v1  key type, error message
+// v3  flexible
+// v4  many keys, with an error for each (KIP-699)
+// v5  as v4 (KIP-890); v6 share groups (KIP-932)
+//
+// The coordinator of a group is the node that leads the group's partition of __consumer_offsets.
+// The first request creates that topic, and waits a little for its leaders. If there are none by
+// then the answer is COORDINATOR_NOT_AVAILABLE (15), which clients retry. In one-address mode the
+// answer is the one broker that clients see there. Any node forwards their requests to the
+// coordinator.
+//
+// The same is true for transactional ids, whose topic is __transaction_state. Nodes of an older
+// release know no transactions: while one is registered, that topic can't be created.
+
+func init() {
+	serve(api{
+		key: 10, min: 0, max: 6, handle: handleFindCoordinator,
+		access:  []need{{auth.Describe, auth.Group}},
+		request: wire.Parse("0-3 s 1+ 1 4+ ( s )"),
+	})
+}
+
+// Key types.
+const (
+	coordinatorGroup       = 0
+	coordinatorTransaction = 1
+)
+
+func handleFindCoordinator(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.FindCoordinatorRequest)
+	resp := kmsg.NewPtrFindCoordinatorResponse()
+	keys := req.CoordinatorKeys
+	if rc.Version < 4 {
+		keys = []string{req.CoordinatorKey}
+	}
+	var err error
+	allowed := make([]bool, len(keys))
+	for i, key := range keys {
+		kind := auth.Group
+		if req.CoordinatorType == coordinatorTransaction {
+			kind = auth.TransactionalID
+		}
+		allowed[i] = req.CoordinatorType > coordinatorTransaction || b.may(rc, auth.Describe, kind, key)
+	}
+	switch {
+	case !slices.Contains(allowed, true): // nothing is created for a client that may do nothing
+	case req.CoordinatorType == coordinatorGroup:
+		waiting, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.AutoCreateWait)
+		defer cancel()
+		if err = b.ensureOffsetsTopic(waiting); err == nil {
+			_ = b.cfg.Cluster.Await(waiting, func() bool { return b.coordinatorsKnown(b.offsetsPartition, keys) })
+		}
+	case req.CoordinatorType == coordinatorTransaction:
+		waiting, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.AutoCreateWait)
+		defer cancel()
+		if err = b.ensureTransactionsTopic(waiting); err == nil {
+			_ = b.cfg.Cluster.Await(waiting, func() bool { return b.coordinatorsKnown(b.transactionPartition, keys) })
+		}
+	default:
+		err = coded(kerr.InvalidRequest, "unknown coordinator key type")
+	}
+	partitionOf := b.offsetsPartition
+	if req.CoordinatorType == coordinatorTransaction {
+		partitionOf = b.transactionPartition
+	}
+	found := make([]kmsg.FindCoordinatorResponseCoordinator, len(keys))
+	for i, key := range keys {
+		e := err
+		if !allowed[i] {
+			if e = kerr.GroupAuthorizationFailed; req.CoordinatorType == coordinatorTransaction {
+				e = kerr.TransactionalIDAuthorizationFailed
+			}
+		}
+		b.findCoordinator(rc, partitionOf, key, e, &found[i])
+	}
+	if rc.Version >= 4 {
+		resp.Coordinators = found
+		return resp, nil
+	}
+	c := &found[0]
+	resp.ErrorCode, resp.ErrorMessage, resp.NodeID, resp.Host, resp.Port = c.ErrorCode, c.ErrorMessage, c.NodeID, c.Host, c.Port
+	return resp, nil
+}
+
+func (b *Broker) findCoordinator(rc *RequestContext, partitionOf partitionOf, key string, err error, out *kmsg.FindCoordinatorResponseCoordinator) {
+	out.Default()
+	out.Key, out.NodeID, out.Port = key, -1, -1
+	img := b.cfg.Cluster.Image()
+	node := int32(-1)
+	if err == nil {
+		node = b.coordinatorNode(img, partitionOf(img, key))
+		if _, reachable := rc.Mode.endpoint(img.Nodes[node]); node < 0 || !reachable && !rc.Mode.OneAddress {
+			err = coded(kerr.CoordinatorNotAvailable, kerr.CoordinatorNotAvailable.Description)
+		}
+	}
+	if err != nil {
+		out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+		return
+	}
+	out.ErrorMessage = kmsg.StringPtr("")
+	if rc.Version < 4 {
+		out.ErrorMessage = kmsg.StringPtr("NONE") // as in Kafka
+	}
+	if rc.Mode.OneAddress {
+		out.NodeID, out.Host, out.Port = frontID(img), rc.Mode.Host, rc.Mode.Port
+		return
+	}
+	at, _ := rc.Mode.endpoint(img.Nodes[node])
+	out.NodeID, out.Host, out.Port = node, at.Host, at.Port
+}
+
+// partitionOf returns the partition of an internal topic that has a group or a transactional id,
+// nil if there is no such topic yet.
+type partitionOf func(img *metadata.Image, id string) *metadata.Partition
+
+// ensureTransactionsTopic creates __transaction_state if it is missing.
+func (b *Broker) ensureTransactionsTopic(ctx context.Context) error {
+	if b.cfg.Transactions == nil || b.cfg.TransactionsTopic == nil {
+		return coded(kerr.CoordinatorNotAvailable, "this node serves no transactions")
+	}
+	return b.ensureInternalTopic(ctx, txn.Topic, b.cfg.TransactionsTopic)
+}
+
+// coordinatorNode returns the live node that leads a partition of an internal topic, -1 if there is
+// none at the moment.
+func (b *Broker) coordinatorNode(img *metadata.Image, p *metadata.Partition) int32 {
+	if p == nil {
+		return -1
+	}
+	node, _ := b.liveLeader(img, p.Group)
+	return node
+}
+
+// coordinatorsKnown says whether every key has a live coordinator.
+func (b *Broker) coordinatorsKnown(of partitionOf, keys []string) bool {
+	img := b.cfg.Cluster.Image()
+	for _, k := range keys {
+		if b.coordinatorNode(img, of(img, k)) < 0 {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,45 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// Heartbeat (key 12), 0–4.
+//
+// v1  throttle time
+// v3  static members (KIP-345)
+// v4  flexible
+//
+// While a coordinator loads its groups it accepts every heartbeat.
+
+func init() {
+	serve(api{
+		key: 12, min: 0, max: 4, handle: handleHeartbeat, quick: answeredHere,
+		access:  []need{{auth.Read, auth.Group}},
+		request: wire.Parse("s 4 s 3+ s"),
+		answer:  wire.Parse("1+ 4 2"),
+	})
+}
+
+func handleHeartbeat(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.HeartbeatRequest)
+	answer, err := b.memberRequest(ctx, rc, req.Group, b.cfg.RequestTimeout, req)
+	if answer != nil {
+		return answer, nil
+	}
+	if err == nil {
+		beat := group.HeartbeatRequest{Group: req.Group, Generation: req.Generation, Member: req.MemberID, Instance: req.InstanceID}
+		_, err = waitAtRest(b, ctx, rc, func(done func(struct{}, error)) {
+			b.cfg.Groups.Heartbeat(beat, func(err error) { done(struct{}{}, err) })
+		})
+	}
+	resp := kmsg.NewPtrHeartbeatResponse()
+	resp.ErrorCode, _ = b.refusal(rc, err)
+	return resp, nil
+}

@@ -1,0 +1,62 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// LeaveGroup (key 13), 0–5.
+//
+// v1  throttle time
+// v3  many members, with an error for each (KIP-345)
+// v4  flexible
+// v5  reason (KIP-800)
+
+func init() {
+	serve(api{
+		key: 13, min: 0, max: 5, handle: handleLeaveGroup,
+		access:  []need{{auth.Read, auth.Group}},
+		request: wire.Parse("s 0-2 s 3+ [ s s 5+ s ]"),
+		answer:  wire.Parse("1+ 4 2 3+ [ s s 2 ]"),
+	})
+}
+
+func handleLeaveGroup(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.LeaveGroupRequest)
+	answer, err := b.memberRequest(ctx, rc, req.Group, b.cfg.RequestTimeout, req)
+	if answer != nil {
+		return answer, nil
+	}
+	members := []group.LeaveMember{{Member: req.MemberID}}
+	if rc.Version >= 3 {
+		members = members[:0]
+		for _, m := range req.Members {
+			members = append(members, group.LeaveMember{Member: m.MemberID, Instance: m.InstanceID})
+		}
+	}
+	var each []error
+	if err == nil {
+		each, err = wait(b, ctx, b.cfg.RequestTimeout, func(done func([]error, error)) { b.cfg.Groups.Leave(req.Group, members, done) })
+	}
+	resp := kmsg.NewPtrLeaveGroupResponse()
+	resp.Members = []kmsg.LeaveGroupResponseMember{}
+	switch {
+	case err != nil:
+		resp.ErrorCode, _ = b.refusal(rc, err)
+	case rc.Version < 3:
+		resp.ErrorCode, _ = b.refusal(rc, each[0])
+	default:
+		for i, m := range members {
+			out := kmsg.NewLeaveGroupResponseMember()
+			out.MemberID, out.InstanceID = m.Member, m.Instance
+			out.ErrorCode, _ = b.refusal(rc, each[i])
+			resp.Members = append(resp.Members, out)
+		}
+	}
+	return resp, nil
+}

@@ -1,0 +1,94 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// DescribeGroups (key 15), 0–6.
+//
+// v1 throttle time v3 authorized operations (KIP-430) v4 static members (KIP-345) v5 flexible v6
+// error 69 and a message for a group that does not exist (KIP-1043); before, its state is "Dead"
+// and there is no error
+
+func init() {
+	serve(api{
+		key: 15, min: 0, max: 6, handle: handleDescribeGroups,
+		access:  []need{{auth.Describe, auth.Group}},
+		request: wire.Parse("( s ) 3+ 1"),
+		answer:  wire.Parse("1+ 4 [ 2 6+ s s s s s [ s 4+ s s s B B ] 3+ 4 ]"),
+	})
+}
+
+func handleDescribeGroups(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.DescribeGroupsRequest)
+	resp := kmsg.NewPtrDescribeGroupsResponse()
+	groups := unique(req.Groups)
+	resp.Groups = make([]kmsg.DescribeGroupsResponseGroup, len(groups))
+	return resp, collect(b, ctx, rc, resp.Groups, func(i int, out *kmsg.DescribeGroupsResponseGroup) (size int64) {
+		b.describeGroup(ctx, rc, groups[i], req.IncludeAuthorizedOperations, out)
+		for j := range out.Members {
+			m := &out.Members[j]
+			size += int64(itemBytes + len(m.MemberID) + lenOf(m.InstanceID) + len(m.ClientID) + len(m.ProtocolMetadata) + len(m.MemberAssignment))
+		}
+		return size + int64(len(out.ProtocolType)+len(out.Protocol))
+	})
+}
+
+func (b *Broker) describeGroup(ctx context.Context, rc *RequestContext, id string, operations bool, out *kmsg.DescribeGroupsResponseGroup) {
+	out.Default()
+	out.Group, out.Members = id, []kmsg.DescribeGroupsResponseGroupMember{}
+	out.AuthorizedOperations = operationsNotAsked
+	may := b.permit(rc, auth.Describe, auth.Group, id)
+	if !may.given {
+		out.ErrorCode, out.ErrorMessage = b.describeRefusal(rc, kerr.GroupAuthorizationFailed)
+		return
+	}
+	if operations {
+		defer func() {
+			if out.ErrorCode == 0 {
+				out.AuthorizedOperations = b.operationBits(rc, groupOperations, auth.Group, id)
+			}
+		}()
+	}
+	ask := kmsg.NewPtrDescribeGroupsRequest()
+	ask.SetVersion(rc.Version)
+	ask.Groups, ask.IncludeAuthorizedOperations = []string{id}, operations
+	answer, err := groupFromCoordinator(b, ctx, rc, may, id, ask, func(r kmsg.Response) []kmsg.DescribeGroupsResponseGroup {
+		return r.(*kmsg.DescribeGroupsResponse).Groups
+	})
+	if answer != nil {
+		*out = *answer
+		return
+	}
+	var d group.Description
+	if err == nil {
+		d, err = wait(b, ctx, b.cfg.RequestTimeout, func(done func(group.Description, error)) { b.cfg.Groups.Describe(id, done) })
+	}
+	if errorOf(err) == kerr.GroupIDNotFound {
+		out.State = group.Dead.String()
+		if rc.Version < 6 {
+			err = nil
+		} else {
+			err = coded(kerr.GroupIDNotFound, fmt.Sprintf("Group %s not found.", id))
+		}
+	}
+	if err != nil {
+		out.ErrorCode, out.ErrorMessage = b.describeRefusal(rc, err)
+		return
+	}
+	out.State, out.ProtocolType, out.Protocol = d.State.String(), d.ProtocolType, d.Protocol
+	for _, m := range d.Members {
+		om := kmsg.NewDescribeGroupsResponseGroupMember()
+		om.MemberID, om.InstanceID, om.ClientID, om.ClientHost = m.ID, m.Instance, m.ClientID, m.ClientHost
+		om.ProtocolMetadata, om.MemberAssignment = m.Metadata, m.Assignment
+		out.Members = append(out.Members, om)
+	}
+}

@@ -1,0 +1,78 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// ListGroups (key 16), 0–5.
+//
+// v1  throttle time
+// v3  flexible
+// v4  filter by state (KIP-518)
+// v5  filter by type (KIP-848)
+//
+// A node lists the groups that it coordinates. In one-address mode it asks the other coordinators
+// for theirs.
+
+func init() {
+	serve(api{
+		key: 16, min: 0, max: 5, handle: handleListGroups,
+		access:  []need{{auth.Describe, auth.Group}},
+		request: wire.Parse("4+ ( s ) 5+ ( s )"),
+		answer:  wire.Parse("1+ 4 2 [ s s 4+ s 5+ s ]"),
+	})
+}
+
+func handleListGroups(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.ListGroupsRequest)
+	resp := kmsg.NewPtrListGroupsResponse()
+	resp.Groups = []kmsg.ListGroupsResponseGroup{}
+	if b.cfg.Groups == nil {
+		resp.ErrorCode, _ = b.refusal(rc, group.ErrNotAvailable)
+		return resp, nil
+	}
+	text := func(g *kmsg.ListGroupsResponseGroup) int { return len(g.Group) + len(g.ProtocolType) }
+	list, err := listAll(b, ctx, rc, group.Topic, text, func(ctx context.Context, node int32) ([]kmsg.ListGroupsResponseGroup, error) {
+		return b.groupsAt(ctx, rc, node, req)
+	})
+	if err != nil {
+		resp.ErrorCode, _ = b.refusal(rc, err)
+		return resp, nil
+	}
+	resp.Groups = append(resp.Groups, list...)
+	slices.SortFunc(resp.Groups, func(x, y kmsg.ListGroupsResponseGroup) int { return cmp.Compare(x.Group, y.Group) })
+	if !b.sees(rc, auth.Describe, auth.Cluster, auth.ClusterName) {
+		resp.Groups = slices.DeleteFunc(resp.Groups, func(g kmsg.ListGroupsResponseGroup) bool { return !b.sees(rc, auth.Describe, auth.Group, g.Group) })
+	}
+	return resp, nil
+}
+
+// groupsAt returns the groups that a node coordinates.
+func (b *Broker) groupsAt(ctx context.Context, rc *RequestContext, node int32, req *kmsg.ListGroupsRequest) (groups []kmsg.ListGroupsResponseGroup, err error) {
+	if node != b.cfg.Cluster.NodeID() {
+		answer, err := b.askCoordinator(ctx, rc, listPermit, node, b.cfg.RequestTimeout, req)
+		if err != nil {
+			return nil, group.ErrNotAvailable
+		}
+		resp := answer.(*kmsg.ListGroupsResponse)
+		return resp.Groups, kerr.ErrorForCode(resp.ErrorCode)
+	}
+	list, err := listHere(b, ctx, func(done func([]group.Listed, error)) {
+		b.cfg.Groups.List(req.StatesFilter, req.TypesFilter, done)
+	})
+	for _, l := range list {
+		out := kmsg.NewListGroupsResponseGroup()
+		out.Group, out.ProtocolType, out.GroupState, out.GroupType = l.ID, l.ProtocolType, l.State, l.Type
+		groups = append(groups, out)
+	}
+	return groups, err
+}

@@ -1,0 +1,43 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// SaslHandshake (key 17), 0–1. KIP-43, KIP-152.
+//
+// v0  the tokens follow as bare frames
+// v1  the tokens follow in SaslAuthenticate
+//
+// Clients that are not logged in are handled in login.go. Here are those that log in again
+// (KIP-368), and those that log in where that is not possible: the answer to them is
+// ILLEGAL_SASL_STATE (34).
+
+func init() {
+	serve(api{
+		key: 17, min: 0, max: 1, start: startSASLHandshake,
+		access:  free,
+		request: wire.Parse("s"),
+	})
+}
+
+func startSASLHandshake(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (func(context.Context) (kmsg.Response, error), error) {
+	req := r.(*kmsg.SASLHandshakeRequest)
+	c := rc.conn
+	resp := req.ResponseKind().(*kmsg.SASLHandshakeResponse)
+	switch {
+	case c.user == "" || c.expires.IsZero() || rc.Version == 0 || b.cfg.Clock.Now().Sub(c.since) < minBetweenLogins:
+		resp.ErrorCode, _ = b.refusal(rc, kerr.IllegalSaslState)
+	default:
+		c.again = &loginState{c: c}
+		if resp, c.refused = c.again.handshake(req); c.refused != nil {
+			c.logRefusal(ctx, c.user, c.refused)
+		}
+	}
+	return func(context.Context) (kmsg.Response, error) { return resp, nil }, nil
+}

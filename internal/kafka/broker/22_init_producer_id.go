@@ -1,0 +1,138 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// InitProducerId (key 22), 0–5.
+//
+// v2  flexible
+// v3  the producer's current id and epoch (KIP-360), which are used for transactions only
+// v4  PRODUCER_FENCED; v5 KIP-890
+//
+// An idempotent producer gets an id that no producer had before, and epoch 0. A transactional one
+// asks the coordinator of its transactional id, which fences all earlier producers with that id.
+
+func init() {
+	serve(api{
+		key: 22, min: 0, max: 5, handle: handleInitProducerID,
+		access:  []need{{auth.IdempotentWrite, auth.Cluster}, {auth.Write, auth.TransactionalID}},
+		request: wire.Parse("s 4 3+ 8 3+ 2"),
+		answer:  wire.Parse("4 2 8 2"),
+	})
+}
+
+// producerIDBlock is how many ids a node takes from the controller at a time. The ids that are left
+// when the node stops are never used.
+const producerIDBlock = 1000
+
+// producerIDs is a block of ids. A request receives from turn, takes an id, and sends to turn. turn
+// is a channel and not a mutex, so that a request can stop waiting while another one waits for the
+// controller.
+type producerIDs struct {
+	turn      chan struct{}
+	next, end int64
+}
+
+func newProducerIDs() producerIDs {
+	p := producerIDs{turn: make(chan struct{}, 1)}
+	p.turn <- struct{}{}
+	return p
+}
+
+func (b *Broker) nextProducerID(ctx context.Context) (int64, error) {
+	p := &b.producerIDs
+	if _, err := clock.Recv(b.cfg.Clock, ctx, p.turn); err != nil {
+		return -1, err
+	}
+	defer func() { p.turn <- struct{}{} }()
+	if p.next == p.end {
+		first, err := b.cfg.Controller.AllocateProducerIDs(ctx, producerIDBlock)
+		if err != nil {
+			return -1, fmt.Errorf("allocating producer ids: %w", err)
+		}
+		p.next, p.end = first, first+producerIDBlock
+	}
+	id := p.next
+	p.next++
+	return id, nil
+}
+
+func handleInitProducerID(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.InitProducerIDRequest)
+	resp := kmsg.NewPtrInitProducerIDResponse()
+	resp.ProducerID, resp.ProducerEpoch = -1, -1
+	if req.TransactionalID != nil {
+		answer, next, err := b.initTransactionalProducer(ctx, rc, req)
+		if answer != nil {
+			return answer, nil
+		}
+		if err != nil {
+			b.refusedTransactionalID(rc, *req.TransactionalID, err)
+			resp.ErrorCode, _ = b.refusal(rc, fencedSince(rc, 4, err))
+			return resp, nil
+		}
+		resp.ProducerID, resp.ProducerEpoch = next.id, next.epoch
+		return resp, nil
+	}
+	if !b.mayProduceIdempotently(rc) {
+		resp.ErrorCode, _ = b.refusal(rc, kerr.ClusterAuthorizationFailed)
+		return resp, nil
+	}
+	if (req.ProducerID < 0) != (req.ProducerEpoch < 0) {
+		b.metrics.refusal(rc.Key, kerr.InvalidRequest) // one is not allowed without the other
+		resp.ErrorCode = kerr.InvalidRequest.Code
+		return resp, nil
+	}
+	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
+	defer cancel()
+	id, err := b.nextProducerID(ctx)
+	if err != nil {
+		b.log.Warn("no producer id could be allocated; the client is told to try again", "error", err)
+		// Clients retry this code.
+		k := kerr.CoordinatorLoadInProgress
+		b.metrics.refusal(rc.Key, k)
+		resp.ErrorCode = k.Code
+		return resp, nil
+	}
+	resp.ProducerID, resp.ProducerEpoch = id, 0
+	return resp, nil
+}
+
+// maxTransactionalID bounds a transactional id in bytes.
+const maxTransactionalID = 4096
+
+func (b *Broker) initTransactionalProducer(ctx context.Context, rc *RequestContext, req *kmsg.InitProducerIDRequest) (answer kmsg.Response, next producerIdentity, err error) {
+	id := *req.TransactionalID
+	if id == "" || len(id) > maxTransactionalID || (req.ProducerID < 0) != (req.ProducerEpoch < 0) {
+		return nil, next, kerr.InvalidRequest
+	}
+	may := b.permit(rc, auth.Write, auth.TransactionalID, id)
+	if !may.given {
+		return nil, next, kerr.TransactionalIDAuthorizationFailed
+	}
+	if answer, err = b.fromTransactionCoordinator(ctx, rc, may, id, req); answer != nil || err != nil {
+		return answer, next, err
+	}
+	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
+	defer cancel()
+	fresh, err := b.nextProducerID(ctx)
+	if err != nil {
+		b.log.Warn("no producer id could be allocated; the client is told to try again", "error", err)
+		return nil, next, txn.ErrNotAvailable
+	}
+	ask := txn.InitRequest{ID: id, TimeoutMs: req.TransactionTimeoutMillis, ProducerID: req.ProducerID, Epoch: req.ProducerEpoch, NewProducerID: fresh}
+	next, err = wait(b, ctx, b.cfg.RequestTimeout, func(done func(producerIdentity, error)) {
+		b.cfg.Transactions.Init(ask, func(id int64, epoch int16, err error) { done(producerIdentity{id, epoch}, err) })
+	})
+	return nil, next, err
+}

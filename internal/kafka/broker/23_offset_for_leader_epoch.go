@@ -1,0 +1,104 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// OffsetForLeaderEpoch (key 23), 2–4. KIP-101, KIP-320.
+//
+// v2  current leader epoch
+// v3  replica id
+// v4  flexible
+//
+// For an epoch that is unknown or in the future the answer is epoch -1 and offset -1, without an
+// error.
+
+func init() {
+	serve(api{
+		key: 23, min: 2, max: 4, handle: handleOffsetForLeaderEpoch,
+		access:  []need{{auth.Describe, auth.Topic}},
+		request: wire.Parse("3+ 4 [ s [ 4 2+ 4 4 ] ]"),
+		answer:  wire.Parse("2+ 4 [ s [ 2 4 1+ 4 8 ] ]"),
+	})
+}
+
+func handleOffsetForLeaderEpoch(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.OffsetForLeaderEpochRequest)
+	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
+	defer cancel()
+	may, restore := withhold[kmsg.OffsetForLeaderEpochRequestTopic, kmsg.OffsetForLeaderEpochResponseTopic](b, rc, auth.Describe, &req.Topics,
+		func(t *kmsg.OffsetForLeaderEpochRequestTopic) (string, bool) { return t.Topic, true })
+	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
+	resp.Topics = make([]kmsg.OffsetForLeaderEpochResponseTopic, len(req.Topics))
+	img := b.cfg.Cluster.Image()
+	var work []func()
+	for i := range req.Topics {
+		rt, ot := &req.Topics[i], &resp.Topics[i]
+		ot.Topic = rt.Topic
+		ot.Partitions = make([]kmsg.OffsetForLeaderEpochResponseTopicPartition, len(rt.Partitions))
+		for j := range rt.Partitions {
+			rp, op := &rt.Partitions[j], &ot.Partitions[j]
+			op.Default()
+			op.Partition, op.LeaderEpoch, op.EndOffset = rp.Partition, -1, -1
+			work = append(work, func() {
+				if k := b.epochEnd(ctx, rc, may, img, rt, rp, op); k != nil {
+					b.metrics.refusal(rc.Key, k)
+					op.ErrorCode, op.LeaderEpoch, op.EndOffset = k.Code, -1, -1
+				}
+			})
+		}
+	}
+	inParallel(b.cfg.Clock, work, parallelLookups)
+	restore(&resp.Topics, func(t *kmsg.OffsetForLeaderEpochRequestTopic) kmsg.OffsetForLeaderEpochResponseTopic {
+		out := kmsg.OffsetForLeaderEpochResponseTopic{Topic: t.Topic}
+		for i := range t.Partitions {
+			p := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
+			p.Partition, p.ErrorCode = t.Partitions[i].Partition, kerr.TopicAuthorizationFailed.Code
+			out.Partitions = append(out.Partitions, p)
+		}
+		return out
+	})
+	return resp, nil
+}
+
+func (b *Broker) epochEnd(ctx context.Context, rc *RequestContext, may permit, img *metadata.Image, rt *kmsg.OffsetForLeaderEpochRequestTopic, rp *kmsg.OffsetForLeaderEpochRequestTopicPartition, op *kmsg.OffsetForLeaderEpochResponseTopicPartition) *kerr.Error {
+	at, kerror := b.place(rc, img, rt.Topic, &rt.UnknownTags, rp.Partition)
+	if kerror != nil {
+		return kerror
+	}
+	if at.local != nil {
+		epoch, end, err := at.local.EpochEnd(ctx, rp.CurrentLeaderEpoch, rp.LeaderEpoch)
+		if err == nil && mayReachDeleted(rc) { // The client would take a lower end for a truncation.
+			err = at.local.Confirm(ctx)
+		}
+		if err != nil {
+			return fetchError(err)
+		}
+		op.LeaderEpoch, op.EndOffset = epoch, end
+		return nil
+	}
+	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
+	req.SetVersion(4)
+	req.ReplicaID = -1
+	req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: at.topic.Name, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{*rp}}}
+	bind(&req.Topics[0].UnknownTags, at.topic)
+	got, err := askLeader(b, ctx, may, at.node, req, func(r kmsg.Response) (parts []kmsg.OffsetForLeaderEpochResponseTopicPartition) {
+		for _, t := range r.(*kmsg.OffsetForLeaderEpochResponse).Topics {
+			parts = append(parts, t.Partitions...)
+		}
+		return parts
+	})
+	if err != nil {
+		return errorOf(err)
+	}
+	op.LeaderEpoch, op.EndOffset = got.LeaderEpoch, got.EndOffset
+	return kerr.TypedErrorForCode(got.ErrorCode)
+}

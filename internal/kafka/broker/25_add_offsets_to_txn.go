@@ -1,0 +1,74 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// AddOffsetsToTxn (key 25), 0–4.
+//
+// v2  PRODUCER_FENCED instead of INVALID_PRODUCER_EPOCH
+// v3  flexible
+// v4  TRANSACTION_ABORTABLE (KIP-890)
+//
+// It adds the group's partition of __consumer_offsets to the transaction. Clients of
+// TxnOffsetCommit v5 need no such request.
+
+func init() {
+	serve(api{
+		key: 25, min: 0, max: 4, handle: handleAddOffsetsToTxn,
+		access:  []need{{auth.Write, auth.TransactionalID}, {auth.Read, auth.Group}},
+		request: wire.Parse("s 8 2 s"),
+		answer:  wire.Parse("4 2"),
+	})
+}
+
+func handleAddOffsetsToTxn(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.AddOffsetsToTxnRequest)
+	resp := kmsg.NewPtrAddOffsetsToTxnResponse()
+	answer, err := b.addOffsets(ctx, rc, req)
+	if answer != nil {
+		return answer, nil
+	}
+	resp.ErrorCode, _ = b.refusal(rc, fencedSince(rc, 2, err))
+	return resp, nil
+}
+
+func (b *Broker) addOffsets(ctx context.Context, rc *RequestContext, req *kmsg.AddOffsetsToTxnRequest) (kmsg.Response, error) {
+	may := b.permit(rc, auth.Write, auth.TransactionalID, req.TransactionalID)
+	switch {
+	case !may.given:
+		return nil, kerr.TransactionalIDAuthorizationFailed
+	case !b.may(rc, auth.Read, auth.Group, req.Group):
+		return nil, kerr.GroupAuthorizationFailed
+	case req.TransactionalID == "":
+		return nil, kerr.InvalidRequest
+	}
+	if answer, err := b.fromTransactionCoordinator(ctx, rc, may, req.TransactionalID, req); answer != nil || err != nil {
+		return answer, err
+	}
+	waiting, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.AutoCreateWait)
+	defer cancel()
+	if err := b.ensureOffsetsTopic(waiting); err != nil {
+		return nil, err
+	}
+	img := b.cfg.Cluster.Image()
+	p := b.offsetsPartition(img, req.Group)
+	if p == nil {
+		return nil, txn.ErrNotAvailable
+	}
+	ask := txn.JoinRequest{
+		ID: req.TransactionalID, ProducerID: req.ProducerID, Epoch: req.ProducerEpoch,
+		Partitions: []txn.Partition{{Topic: group.Topic, ID: img.Topics.At(group.Topic).ID, Index: p.Index}},
+	}
+	_, err := wait(b, ctx, b.cfg.RequestTimeout, func(done func(int64, error)) { b.cfg.Transactions.Join(ask, done) })
+	return nil, err
+}

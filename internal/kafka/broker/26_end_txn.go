@@ -1,0 +1,87 @@
+package broker
+
+import (
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// EndTxn (key 26), 0–5.
+//
+// v2  PRODUCER_FENCED instead of INVALID_PRODUCER_EPOCH
+// v3  flexible
+// v4  TRANSACTION_ABORTABLE (KIP-890)
+// v5  each transaction has an epoch of its own: the answer has the next one (KIP-890)
+//
+// The answer comes once the decision is in the log of __transaction_state. The markers follow.
+// Meanwhile the next request of the producer waits (package txn).
+
+func init() {
+	serve(api{
+		key: 26, min: 0, max: 5, handle: handleEndTxn,
+		access:  []need{{auth.Write, auth.TransactionalID}},
+		request: wire.Parse("s 8 2 1"),
+		answer:  wire.Parse("4 2 5+ 8 5+ 2"),
+	})
+}
+
+func handleEndTxn(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.EndTxnRequest)
+	resp := kmsg.NewPtrEndTxnResponse()
+	var answer kmsg.Response
+	var err error
+	may := b.permit(rc, auth.Write, auth.TransactionalID, req.TransactionalID)
+	switch {
+	case !may.given:
+		err = kerr.TransactionalIDAuthorizationFailed
+	case req.TransactionalID == "":
+		err = kerr.InvalidRequest
+	default:
+		answer, err = b.fromTransactionCoordinator(ctx, rc, may, req.TransactionalID, req)
+	}
+	if answer != nil {
+		return answer, nil
+	}
+	var next producerIdentity
+	if err == nil {
+		next, err = b.endTransaction(ctx, rc, req)
+	}
+	if err != nil {
+		resp.ErrorCode, _ = b.refusal(rc, fencedSince(rc, 2, err))
+		resp.ProducerID, resp.ProducerEpoch = -1, -1
+		return resp, nil
+	}
+	resp.ProducerID, resp.ProducerEpoch = next.id, next.epoch
+	return resp, nil
+}
+
+// producerIdentity is a producer's id and epoch.
+type producerIdentity struct {
+	id    int64
+	epoch int16
+}
+
+func (b *Broker) endTransaction(ctx context.Context, rc *RequestContext, req *kmsg.EndTxnRequest) (producerIdentity, error) {
+	ask := txn.EndRequest{
+		ID: req.TransactionalID, ProducerID: req.ProducerID, Epoch: req.ProducerEpoch, Commit: req.Commit, Raises: rc.Version >= 5, NewProducerID: -1,
+	}
+	end := func() (producerIdentity, error) {
+		return wait(b, ctx, b.cfg.RequestTimeout, func(done func(producerIdentity, error)) {
+			b.cfg.Transactions.End(ask, func(id int64, epoch int16, err error) { done(producerIdentity{id, epoch}, err) })
+		})
+	}
+	next, err := end()
+	if errors.Is(err, txn.ErrNeedsProducerID) {
+		if ask.NewProducerID, err = b.nextProducerID(ctx); err != nil {
+			return next, txn.ErrNotAvailable
+		}
+		next, err = end()
+	}
+	return next, err
+}

@@ -1,0 +1,93 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+	"github.com/chronik-go/chronik/internal/partition"
+)
+
+// WriteTxnMarkers (key 27), 1–2.
+//
+// v1  flexible
+// v2  transaction version (KIP-1228)
+//
+// Kafka's coordinators send it to brokers. Here nodes have a call of their own for that, and this
+// API is for administrators to end a transaction that hangs (KIP-664). It ends the producer's open
+// transaction in each partition, if there is one.
+
+func init() {
+	serve(api{
+		key: 27, min: 1, max: 2, handle: handleWriteTxnMarkers,
+		access:  []need{{auth.Alter, auth.Cluster}},
+		request: wire.Parse("[ 8 2 1 [ s ( 4 ) ] 4 2+ 1 ]"),
+	})
+}
+
+func handleWriteTxnMarkers(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.WriteTxnMarkersRequest)
+	resp := kmsg.NewPtrWriteTxnMarkersResponse()
+	var refused error
+	if !b.sees(rc, auth.ClusterAction, auth.Cluster, auth.ClusterName) {
+		refused = b.mayCluster(rc, auth.Alter)
+	}
+	img := b.cfg.Cluster.Image()
+	type outcome struct {
+		code *int16
+		end  future[struct{}]
+	}
+	var waiting []*outcome
+	for i := range req.Markers {
+		m := &req.Markers[i]
+		e := partition.Ending{ProducerID: m.ProducerID, Epoch: m.ProducerEpoch, Commit: m.Committed, CoordinatorEpoch: m.CoordinatorEpoch}
+		om := kmsg.WriteTxnMarkersResponseMarker{ProducerID: m.ProducerID}
+		for _, t := range m.Topics {
+			ot := kmsg.WriteTxnMarkersResponseMarkerTopic{Topic: t.Topic, Partitions: make([]kmsg.WriteTxnMarkersResponseMarkerTopicPartition, len(t.Partitions))}
+			for j, index := range t.Partitions {
+				p := &ot.Partitions[j]
+				o := &outcome{code: &p.ErrorCode}
+				if p.Partition = index; refused != nil {
+					o.end.set(struct{}{}, refused)
+				} else {
+					b.endByHand(rc, img, t.Topic, index, e, func(err error) { o.end.set(struct{}{}, err) })
+				}
+				waiting = append(waiting, o)
+			}
+			om.Topics = append(om.Topics, ot)
+		}
+		resp.Markers = append(resp.Markers, om)
+	}
+	for _, o := range waiting {
+		_, err := o.end.await(b, ctx, b.cfg.RequestTimeout)
+		*o.code, _ = b.refusal(rc, err)
+	}
+	return resp, nil
+}
+
+// endByHand ends a transaction in a partition that this node leads or, in one-address mode, that
+// another one leads.
+func (b *Broker) endByHand(rc *RequestContext, img *metadata.Image, topic string, index int32, e partition.Ending, done func(error)) {
+	t, k := findTopic(img, false, topic, [16]byte{})
+	var p *metadata.Partition
+	if k == nil {
+		p, k = findPartition(t, index)
+	}
+	if k != nil {
+		done(k)
+		return
+	}
+	switch node, _ := b.cfg.Cluster.Leader(p.Group); {
+	case node == b.cfg.Cluster.NodeID():
+		b.endHere(p.Group, e, done)
+	case node >= 0 && rc.Mode.OneAddress:
+		b.sendEnding(node, ending{proxy.Ending{RaftGroup: p.Group, Ending: e}, done})
+	default:
+		done(kerr.NotLeaderForPartition)
+	}
+}

@@ -1,0 +1,113 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// TxnOffsetCommit (key 28), 0–6.
+//
+// v2  leader epochs (KIP-320)
+// v3  flexible; the member and its generation (KIP-447)
+// v4  TRANSACTION_ABORTABLE (KIP-890)
+// v5  the group joins the transaction without AddOffsetsToTxn (KIP-890)
+// v6  topic ids (KIP-1319)
+//
+// The offsets become the group's once the transaction is committed. It is the group's coordinator
+// that answers.
+
+func init() {
+	serve(api{
+		key: 28, min: 0, max: 6, handle: handleTxnOffsetCommit,
+		access:  []need{{auth.Write, auth.TransactionalID}, {auth.Read, auth.Group}, {auth.Read, auth.Topic}},
+		request: wire.Parse("s s 8 2 3+ 4 3+ s 3+ s [ 0-5 s 6+ u [ 4 8 2+ 4 s ] ]"),
+		answer:  wire.Parse("4 [ 0-5 s 6+ u [ 4 2 ] ]"),
+	})
+}
+
+func handleTxnOffsetCommit(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.TxnOffsetCommitRequest)
+	refused := kerr.TransactionalIDAuthorizationFailed
+	may := b.permit(rc, auth.Write, auth.TransactionalID, req.TransactionalID)
+	if may.given {
+		may, refused = b.permit(rc, auth.Read, auth.Group, req.Group), kerr.GroupAuthorizationFailed
+	}
+	if !may.given {
+		b.metrics.refusal(rc.Key, refused)
+		resp := kmsg.NewPtrTxnOffsetCommitResponse()
+		for i := range req.Topics {
+			resp.Topics = append(resp.Topics, refusedTxnCommit(&req.Topics[i], refused))
+		}
+		return resp, nil
+	}
+	img := b.cfg.Cluster.Image()
+	_, restore := withhold[kmsg.TxnOffsetCommitRequestTopic, kmsg.TxnOffsetCommitResponseTopic](b, rc, auth.Read, &req.Topics,
+		func(t *kmsg.TxnOffsetCommitRequestTopic) (string, bool) {
+			return nameOf(img, rc.Version >= 6, t.Topic, t.TopicID)
+		})
+	resp := b.commitInTransaction(ctx, rc, may, img, req)
+	restore(&resp.Topics, func(t *kmsg.TxnOffsetCommitRequestTopic) kmsg.TxnOffsetCommitResponseTopic {
+		return refusedTxnCommit(t, withheldFor(img, rc.Version >= 6, t.Topic, t.TopicID))
+	})
+	return resp, nil
+}
+
+func refusedTxnCommit(t *kmsg.TxnOffsetCommitRequestTopic, k *kerr.Error) kmsg.TxnOffsetCommitResponseTopic {
+	out := kmsg.TxnOffsetCommitResponseTopic{Topic: t.Topic, TopicID: t.TopicID, Partitions: []kmsg.TxnOffsetCommitResponseTopicPartition{}}
+	for i := range t.Partitions {
+		out.Partitions = append(out.Partitions, kmsg.TxnOffsetCommitResponseTopicPartition{Partition: t.Partitions[i].Partition, ErrorCode: k.Code})
+	}
+	return out
+}
+
+func (b *Broker) commitInTransaction(ctx context.Context, rc *RequestContext, may permit, img *metadata.Image, req *kmsg.TxnOffsetCommitRequest) *kmsg.TxnOffsetCommitResponse {
+	answer, err := b.fromCoordinator(ctx, rc, may, req.Group, b.cfg.RequestTimeout, req)
+	if answer != nil {
+		return answer.(*kmsg.TxnOffsetCommitResponse)
+	}
+	if err == nil {
+		img, err = b.presentImage(ctx)
+	}
+	commit := group.TxnCommitRequest{
+		Group: req.Group, Generation: -1, TransactionalID: req.TransactionalID, ProducerID: req.ProducerID, Epoch: req.ProducerEpoch, Version: rc.Version,
+	}
+	if rc.Version >= 3 {
+		commit.Generation, commit.Member, commit.Instance = req.Generation, req.MemberID, req.InstanceID
+	}
+	resp := kmsg.NewPtrTxnOffsetCommitResponse()
+	resp.Topics = make([]kmsg.TxnOffsetCommitResponseTopic, len(req.Topics))
+	c := &offsetCommit{b: b, rc: rc}
+	for i := range req.Topics {
+		rt, ot := &req.Topics[i], &resp.Topics[i]
+		ot.Topic, ot.TopicID = rt.Topic, rt.TopicID
+		ot.Partitions = make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(rt.Partitions))
+		t, kerror := findTopic(img, rc.Version >= 6, rt.Topic, rt.TopicID)
+		for j := range rt.Partitions {
+			rp, op := &rt.Partitions[j], &ot.Partitions[j]
+			op.Partition = rp.Partition
+			p := group.CommitPartition{Partition: rp.Partition, Offset: rp.Offset, LeaderEpoch: -1}
+			if rc.Version >= 2 {
+				p.LeaderEpoch = rp.LeaderEpoch
+			}
+			c.add(t, kerror, p, rp.Metadata, &op.ErrorCode)
+		}
+	}
+	commit.Partitions = c.partitions
+	c.write(ctx, err, func(done func([]error, error)) { b.cfg.Groups.CommitTransactional(commit, done) })
+	for _, code := range c.codes {
+		switch {
+		case *code == kerr.TransactionAbortable.Code && rc.Version < 4:
+			*code = kerr.InvalidTxnState.Code
+		case *code == kerr.CoordinatorLoadInProgress.Code && rc.Version < 2:
+			*code = kerr.CoordinatorNotAvailable.Code // Java producers of that age treat the other code as fatal (KAFKA-7296).
+		}
+	}
+	return resp
+}

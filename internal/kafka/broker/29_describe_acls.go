@@ -1,0 +1,76 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// DescribeAcls (key 29), 1–3. KIP-140, KIP-290.
+//
+// v1  pattern types
+// v2  flexible
+// v3  user resources
+//
+// While ACLs are off the answer is SECURITY_DISABLED, as in Kafka without an authorizer. Consoles
+// and MirrorMaker send this request when they start, and understand the answer.
+
+func init() {
+	serve(api{
+		key: 29, min: 1, max: 3, handle: handleDescribeACLs,
+		access:  []need{{auth.Describe, auth.Cluster}},
+		request: wire.Parse("1 s 1+ 1 s s 1 1"),
+	})
+}
+
+// aclBytes is the memory of an ACL in an answer, decoded and encoded, without its names.
+const aclBytes = 100
+
+func handleDescribeACLs(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.DescribeACLsRequest)
+	if !knownACL(int8(req.ResourceType), int8(req.ResourcePatternType), int8(req.Operation), int8(req.PermissionType)) {
+		return nil, errUnknownACL
+	}
+	resp := req.ResponseKind().(*kmsg.DescribeACLsResponse)
+	var err error
+	if rc.policy == nil {
+		err = coded(kerr.SecurityDisabled, "No Authorizer is configured on the broker")
+	} else {
+		err = b.mayCluster(rc, auth.Describe)
+	}
+	if err != nil {
+		resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
+		return resp, nil
+	}
+	resp.ErrorMessage = kmsg.StringPtr("") // not null, as Kafka's
+	acls, filter := b.cfg.Cluster.Image().ACLs, auth.Filter{
+		Type: auth.ResourceType(req.ResourceType), Name: req.ResourceName, Pattern: auth.Pattern(req.ResourcePatternType),
+		Principal: req.Principal, Host: req.Host, Operation: auth.Operation(req.Operation), Permission: auth.Permission(req.PermissionType),
+	}
+	size := int64(0)
+	for a := range acls.Unsorted(filter) {
+		size += aclBytes + int64(len(a.Principal)+len(a.Resource.Name))
+	}
+	if err := b.reserveAnswer(ctx, rc, size); err != nil {
+		return nil, err
+	}
+	resp.Resources = []kmsg.DescribeACLsResponseResource{}
+	last := auth.Resource{}
+	for _, a := range acls.List(filter) { // sorted by resource
+		if a.Resource != last {
+			last = a.Resource
+			resp.Resources = append(resp.Resources, kmsg.DescribeACLsResponseResource{
+				ResourceType: kmsg.ACLResourceType(last.Type), ResourceName: last.Name, ResourcePatternType: kmsg.ACLResourcePatternType(last.Pattern),
+			})
+		}
+		of := &resp.Resources[len(resp.Resources)-1]
+		of.ACLs = append(of.ACLs, kmsg.DescribeACLsResponseResourceACL{
+			Principal: string(a.Principal), Host: a.Host, Operation: kmsg.ACLOperation(a.Operation), PermissionType: kmsg.ACLPermissionType(a.Permission),
+		})
+	}
+	return resp, nil
+}

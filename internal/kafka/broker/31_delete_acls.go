@@ -1,0 +1,67 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// DeleteAcls (key 31), 1–3. KIP-140, KIP-290.
+//
+// v1  pattern types
+// v2  flexible
+// v3  user resources
+//
+// While ACLs are off every filter is refused with SECURITY_DISABLED, as in Kafka without an
+// authorizer. The answer comes when all live nodes have forgotten the ACLs. An ACL that two filters
+// select is in the answer to the first.
+
+func init() {
+	serve(api{
+		key: 31, min: 1, max: 3, handle: handleDeleteACLs,
+		access:  []need{{auth.Alter, auth.Cluster}},
+		request: wire.Parse("[ 1 s 1+ 1 s s 1 1 ]"),
+	})
+}
+
+func handleDeleteACLs(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.DeleteACLsRequest)
+	resp := req.ResponseKind().(*kmsg.DeleteACLsResponse)
+	resp.Results = make([]kmsg.DeleteACLsResponseResult, len(req.Filters))
+	denied := b.mayChangeACLs(rc)
+	var ask []auth.Filter
+	for i := range req.Filters {
+		f := &req.Filters[i]
+		if !knownACL(int8(f.ResourceType), int8(f.ResourcePatternType), int8(f.Operation), int8(f.PermissionType)) {
+			return nil, errUnknownACL
+		}
+		resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage = b.refusal(rc, denied)
+		ask = append(ask, auth.Filter{
+			Type: auth.ResourceType(f.ResourceType), Name: f.ResourceName, Pattern: auth.Pattern(f.ResourcePatternType),
+			Principal: f.Principal, Host: f.Host, Operation: auth.Operation(f.Operation), Permission: auth.Permission(f.PermissionType),
+		})
+	}
+	if denied != nil || len(ask) == 0 {
+		return resp, nil
+	}
+	results := b.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult { return b.cfg.Controller.DeleteACLs(ctx, ask) })
+	log := changeLog{b: b, rc: rc}
+	defer log.end()
+	for i := range resp.Results {
+		out := &resp.Results[i]
+		out.ErrorCode, out.ErrorMessage = b.refusal(rc, results[i].Err)
+		out.MatchingACLs = []kmsg.DeleteACLsResponseResultMatchingACL{}
+		for _, a := range results[i].Deleted {
+			log.Info("ACL deleted", "acl", a)
+			out.MatchingACLs = append(out.MatchingACLs, kmsg.DeleteACLsResponseResultMatchingACL{
+				ResourceType: kmsg.ACLResourceType(a.Resource.Type), ResourceName: a.Resource.Name, ResourcePatternType: kmsg.ACLResourcePatternType(a.Resource.Pattern),
+				Principal: string(a.Principal), Host: a.Host, Operation: kmsg.ACLOperation(a.Operation), PermissionType: kmsg.ACLPermissionType(a.Permission),
+			})
+		}
+	}
+	return resp, nil
+}

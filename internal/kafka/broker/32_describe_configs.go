@@ -1,0 +1,205 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// DescribeConfigs (key 32), 1–4. KIP-133, KIP-226, KIP-569.
+//
+// v1  sources and synonyms
+// v3  types and documentation
+// v4  flexible
+//
+// Only a broker itself knows its configs. The broker "" stands for the configs set at run time for
+// all brokers. A null or empty list of names means all configs, and names that do not exist are
+// left out. A group has configs even if it does not exist.
+
+func init() {
+	serve(api{
+		key: 32, min: 1, max: 4, handle: handleDescribeConfigs,
+		access:  []need{{auth.DescribeConfigs, auth.Topic}},
+		request: wire.Parse("[ 1 s ( s ) ] 1+ 1 3+ 1"),
+		answer:  wire.Parse("4 [ 2 s 1 s [ s s 1 1+ 1 1 1+ [ s s 1 ] 3+ 1 3+ s ] ]"),
+	})
+}
+
+// The memory that the configs of one resource take in an answer, with synonyms and documentation. A
+// broker has many more of them.
+const (
+	describedBytes       = 16 << 10
+	describedBrokerBytes = 256 << 10
+)
+
+func handleDescribeConfigs(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.DescribeConfigsRequest)
+	resp := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
+	img := b.cfg.Cluster.Image()
+	size := int64(0)
+	for i := range req.Resources {
+		if size += describedBytes; req.Resources[i].ResourceType == kmsg.ConfigResourceTypeBroker {
+			size += describedBrokerBytes
+		}
+	}
+	if err := b.reserve(ctx, rc, min(size, int64(b.cfg.MaxAnswerBytes))); err != nil {
+		return nil, err
+	}
+	size = 0
+	for i := range req.Resources {
+		in := &req.Resources[i]
+		out := kmsg.NewDescribeConfigsResponseResource()
+		out.ResourceType, out.ResourceName = in.ResourceType, in.ResourceName
+		var entries []config.Entry
+		var answer *kmsg.DescribeConfigsResponseResource
+		err := b.mayConfigs(rc, auth.DescribeConfigs, in.ResourceType, in.ResourceName)
+		if err == nil && rc.Mode.OneAddress && in.ResourceType == kmsg.ConfigResourceTypeBroker && in.ResourceName != "" {
+			answer, err = b.configsOfFront(ctx, rc, req, in)
+		}
+		if err == nil && answer == nil {
+			entries, err = b.describeConfigs(rc, img, in)
+		}
+		switch {
+		case answer != nil:
+			out = *answer
+		case err != nil:
+			out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+		default:
+			out.ErrorMessage = kmsg.StringPtr("") // not null, as Kafka's
+		}
+		for _, e := range entries {
+			out.Configs = append(out.Configs, describedConfig(e, in.ResourceType, req))
+		}
+		for j := range out.Configs {
+			size += configBytes(&out.Configs[j])
+		}
+		if err := b.checkAnswerSize(rc, size); err != nil {
+			return nil, err
+		}
+		resp.Resources = append(resp.Resources, out)
+	}
+	return resp, nil
+}
+
+// configsOfFront asks frontNode for the configs of the broker that clients in one-address mode see.
+// It returns nil if this node must answer.
+func (b *Broker) configsOfFront(ctx context.Context, rc *RequestContext, req *kmsg.DescribeConfigsRequest, in *kmsg.DescribeConfigsRequestResource) (*kmsg.DescribeConfigsResponseResource, error) {
+	may, err := b.permitCluster(rc, auth.DescribeConfigs)
+	if err != nil {
+		return nil, err
+	}
+	one := *req
+	one.Resources = []kmsg.DescribeConfigsRequestResource{*in}
+	one.Resources[0].ResourceName = b.nodeNamed(rc, b.cfg.Cluster.Image(), in.ResourceName)
+	answer, err := b.fromFront(ctx, rc, may, &one)
+	if answer == nil {
+		return nil, err
+	}
+	got := answer.(*kmsg.DescribeConfigsResponse).Resources
+	if len(got) != 1 {
+		return nil, kerr.UnknownServerError
+	}
+	got[0].ResourceName = in.ResourceName
+	return &got[0], nil
+}
+
+// configBytes estimates the memory of a config in an answer, decoded and encoded.
+func configBytes(c *kmsg.DescribeConfigsResponseResourceConfig) int64 {
+	n := 200 + len(c.Name)
+	for _, s := range []*string{c.Value, c.Documentation} {
+		if s != nil {
+			n += len(*s)
+		}
+	}
+	for i := range c.ConfigSynonyms {
+		n += 120 + len(c.ConfigSynonyms[i].Name)
+		if v := c.ConfigSynonyms[i].Value; v != nil {
+			n += len(*v)
+		}
+	}
+	return int64(n)
+}
+
+// describeConfigs returns the configs of a resource.
+func (b *Broker) describeConfigs(rc *RequestContext, img *metadata.Image, in *kmsg.DescribeConfigsRequestResource) ([]config.Entry, error) {
+	layers := b.configLayers(img)
+	names := in.ConfigNames
+	if len(names) == 0 {
+		names = nil
+	}
+	switch in.ResourceType {
+	case kmsg.ConfigResourceTypeTopic:
+		if err := controller.CheckTopicName(in.ResourceName); err != nil {
+			return nil, err
+		}
+		t := img.Topics.At(in.ResourceName)
+		if t == nil || in.ResourceName == metadata.MetadataTopic {
+			return nil, coded(kerr.UnknownTopicOrPartition, "")
+		}
+		return layers.DescribeTopic(t.Configs, names), nil
+	case kmsg.ConfigResourceTypeBroker:
+		if in.ResourceName == "" {
+			return layers.DescribeClusterDefault(names), nil
+		}
+		id, err := strconv.ParseInt(in.ResourceName, 10, 32)
+		if err != nil {
+			return nil, coded(kerr.InvalidRequest, fmt.Sprintf("Broker id must be an integer, but it is: %.64q", in.ResourceName))
+		}
+		if self := b.cfg.Cluster.NodeID(); int32(id) != self && !(rc.Mode.OneAddress && int32(id) == frontID(img)) {
+			return nil, coded(kerr.InvalidRequest, fmt.Sprintf("Unexpected broker id, expected %d or empty string, but received %d", self, id))
+		}
+		return layers.DescribeBroker(names), nil
+	case kmsg.ConfigResourceTypeGroupConfig:
+		if in.ResourceName == "" {
+			return nil, errGroupWithoutName
+		}
+		return layers.DescribeGroup(img.GroupConfigs.At(in.ResourceName), names), nil
+	}
+	return nil, unsupportedResource(in.ResourceType)
+}
+
+func describedConfig(e config.Entry, t kmsg.ConfigResourceType, req *kmsg.DescribeConfigsRequest) kmsg.DescribeConfigsResponseResourceConfig {
+	out := kmsg.NewDescribeConfigsResponseResourceConfig()
+	out.Name, out.Value = e.Def.Name, entryValue(e)
+	out.ReadOnly, out.IsSensitive = t == kmsg.ConfigResourceTypeBroker && e.Def.ReadOnly, e.Def.Secret
+	out.Source = kmsg.ConfigSource(e.Source)
+	out.ConfigType = kmsg.ConfigType(e.Def.Type)
+	if req.IncludeSynonyms {
+		for _, c := range e.Synonyms {
+			if c.Source == config.SourceDefault && !shownDefault(e, t, c.Name) {
+				continue
+			}
+			s := kmsg.NewDescribeConfigsResponseResourceConfigConfigSynonym()
+			s.Name, s.Source = c.Name, kmsg.ConfigSource(c.Source)
+			if !e.Def.Secret {
+				s.Value = &c.Value
+			}
+			out.ConfigSynonyms = append(out.ConfigSynonyms, s)
+		}
+	}
+	if req.IncludeDocumentation {
+		out.Documentation = &e.Def.Doc
+	}
+	return out
+}
+
+// shownDefault says whether Kafka lists a built-in default as a synonym. It lists none for a topic
+// config without broker configs behind it. If several broker configs are behind it, the default of
+// the first is always listed, and those of the others only if the first is set.
+func shownDefault(e config.Entry, t kmsg.ConfigResourceType, name string) bool {
+	if len(e.Def.Synonyms) == 0 {
+		return t != kmsg.ConfigResourceTypeTopic
+	}
+	first := e.Def.Synonyms[0].Name
+	return name == first || t == kmsg.ConfigResourceTypeTopic && slices.ContainsFunc(e.Synonyms, func(c config.Candidate) bool { return c.Name == first })
+}

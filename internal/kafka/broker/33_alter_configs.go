@@ -1,0 +1,58 @@
+package broker
+
+import (
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// AlterConfigs (key 33), 0–2. KIP-133; superseded by IncrementalAlterConfigs.
+//
+// v1  as v0
+// v2  flexible
+//
+// The request replaces everything that is set on a resource: configs that it does not name return
+// to their defaults. An internal topic's cleanup.policy returns to compact. The authorization
+// configs for all brokers stay if the request names none of them, and an omitted authorizer.mode
+// always stays. A null value is error 42.
+
+func init() {
+	serve(api{
+		key: 33, min: 0, max: 2, handle: handleAlterConfigs,
+		access:  []need{{auth.AlterConfigs, auth.Topic}},
+		request: wire.Parse("[ 1 s [ s s ] ] 1"),
+	})
+}
+
+func handleAlterConfigs(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.AlterConfigsRequest)
+	resp := req.ResponseKind().(*kmsg.AlterConfigsResponse)
+	changes := make([]alteration, len(req.Resources))
+	for i := range req.Resources {
+		in := &req.Resources[i]
+		a := &changes[i]
+		a.kind, a.name, a.replace = in.ResourceType, in.ResourceName, true
+		for _, c := range in.Configs {
+			a.edits = append(a.edits, config.Op{Kind: config.OpSet, Name: c.Name, Value: c.Value})
+		}
+		// The controller adds the policy too, unless its leader runs an earlier release.
+		internal := a.kind == kmsg.ConfigResourceTypeTopic && metadata.IsInternal(a.name)
+		if internal && !slices.ContainsFunc(a.edits, func(e config.Op) bool { return e.Name == "cleanup.policy" }) {
+			compact := "compact" // Retention would delete state that a coordinator needs.
+			a.edits = append(a.edits, config.Op{Kind: config.OpSet, Name: "cleanup.policy", Value: &compact})
+		}
+	}
+	for i, err := range b.alterConfigs(ctx, rc, changes, req.ValidateOnly) {
+		out := kmsg.NewAlterConfigsResponseResource()
+		out.ResourceType, out.ResourceName = changes[i].kind, changes[i].name
+		out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+		resp.Resources = append(resp.Resources, out)
+	}
+	return resp, nil
+}

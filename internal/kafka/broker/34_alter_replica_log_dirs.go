@@ -1,0 +1,78 @@
+package broker
+
+import (
+	"context"
+	"path/filepath"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// AlterReplicaLogDirs (key 34), 1–2. KIP-113.
+//
+// v2  flexible
+//
+// A node has one data directory. A request to move a replica there succeeds without doing anything.
+// Any other directory gets LOG_DIR_NOT_FOUND (57), as from a Kafka broker with one directory.
+
+func init() {
+	serve(api{
+		key: 34, min: 1, max: 2, handle: handleAlterReplicaLogDirs,
+		access:  []need{{auth.Alter, auth.Cluster}},
+		request: wire.Parse("[ s [ s ( 4 ) ] ]"),
+		answer:  wire.Parse("4 [ s [ 4 2 ] ]"),
+	})
+}
+
+func handleAlterReplicaLogDirs(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.AlterReplicaLogDirsRequest)
+	resp := req.ResponseKind().(*kmsg.AlterReplicaLogDirsResponse)
+	may, refused := b.permitCluster(rc, auth.Alter)
+	if refused == nil {
+		var answer kmsg.Response
+		if answer, refused = b.fromFront(ctx, rc, may, req); answer != nil {
+			return answer, nil
+		}
+	}
+	img := b.cfg.Cluster.Image()
+	for i := range req.Dirs {
+		for _, t := range req.Dirs[i].Topics {
+			out := kmsg.NewAlterReplicaLogDirsResponseTopic()
+			out.Topic = t.Topic
+			for _, index := range t.Partitions {
+				p := kmsg.NewAlterReplicaLogDirsResponseTopicPartition()
+				err := refused
+				if err == nil {
+					err = b.checkLogDir(img.Topics.At(t.Topic), index, req.Dirs[i].Dir)
+				}
+				p.Partition = index
+				p.ErrorCode, _ = b.refusal(rc, err)
+				out.Partitions = append(out.Partitions, p)
+			}
+			resp.Topics = append(resp.Topics, out)
+		}
+	}
+	return resp, nil
+}
+
+// checkLogDir returns nil if this node has a replica of the partition in dir.
+func (b *Broker) checkLogDir(t *metadata.Topic, index int32, dir string) error {
+	if b.cfg.DataDir == nil || filepath.Clean(dir) != b.cfg.DataDir.Path() {
+		return kerr.LogDirNotFound
+	}
+	if t == nil {
+		return kerr.UnknownTopicOrPartition
+	}
+	p, kerror := findPartition(t, index)
+	if kerror != nil {
+		return kerror
+	}
+	if _, ok := b.cfg.Partitions.Replica(p.Group); !ok {
+		return kerr.ReplicaNotAvailable
+	}
+	return nil
+}

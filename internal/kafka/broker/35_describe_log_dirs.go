@@ -1,0 +1,172 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"os"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// DescribeLogDirs (key 35), 1–5. KIP-113, KIP-827.
+//
+// v2  flexible
+// v3  an error for the whole request
+// v4  the volume's size and free space
+// v5  whether a directory is cordoned, which none is
+//
+// A node describes its own directory; it has only one. Null topics mean all partitions in it.
+// Partitions that are not there are left out, and those that are named twice are listed once.
+// Chronik's own tools also ask for damage and troubles (metadata.DamagedTag, TroublesTag).
+
+func init() {
+	serve(api{
+		key: 35, min: 1, max: 5, handle: handleDescribeLogDirs,
+		access:  []need{{auth.Describe, auth.Cluster}},
+		request: wire.Parse("[ s ( 4 ) ]"),
+		answer:  wire.Parse("4 3+ 2 [ 2 s [ s [ 4 8 8 1 ] ] 4+ 8 4+ 8 5+ 1 ]"),
+	})
+}
+
+func handleDescribeLogDirs(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	resp := make([]*kmsg.DescribeLogDirsResponse, 1)
+	err := collect(b, ctx, rc, resp, func(_ int, out **kmsg.DescribeLogDirsResponse) (size int64) {
+		*out = b.describeLogDirs(ctx, rc, r.(*kmsg.DescribeLogDirsRequest))
+		for _, dir := range (*out).Dirs {
+			for _, t := range dir.Topics {
+				size += int64(itemBytes*(1+len(t.Partitions)) + len(t.Topic))
+			}
+		}
+		(*out).UnknownTags.Each(func(_ uint32, value []byte) { size += int64(len(value)) })
+		return size
+	})
+	return resp[0], err
+}
+
+func (b *Broker) describeLogDirs(ctx context.Context, rc *RequestContext, req *kmsg.DescribeLogDirsRequest) *kmsg.DescribeLogDirsResponse {
+	resp := req.ResponseKind().(*kmsg.DescribeLogDirsResponse)
+	may, err := b.permitCluster(rc, auth.Describe)
+	if err == nil && rc.Mode.name == olderListener {
+		err = coded(kerr.UnsupportedVersion, "a node of an earlier release describes its directory to clients only")
+	}
+	var answer kmsg.Response
+	if err == nil {
+		answer, err = b.fromFront(ctx, rc, may, req)
+	}
+	if err != nil {
+		resp.ErrorCode, _ = b.refusal(rc, err)
+		return resp
+	}
+	if answer != nil {
+		return answer.(*kmsg.DescribeLogDirsResponse)
+	}
+	if b.cfg.DataDir == nil {
+		resp.ErrorCode = kerr.KafkaStorageError.Code
+		return resp
+	}
+	dir := kmsg.NewDescribeLogDirsResponseDir()
+	dir.Dir = b.cfg.DataDir.Path()
+	if total, free, err := b.cfg.DataDir.Space(); err == nil {
+		dir.TotalBytes, dir.UsableBytes = int64(total), int64(free)
+	}
+	img, withDamage := b.cfg.Cluster.Image(), false
+	req.UnknownTags.Each(func(tag uint32, _ []byte) {
+		withDamage = withDamage || tag == metadata.DamagedTag
+		if tag == metadata.TroublesTag && b.cfg.Trouble != nil {
+			encoded, _ := json.Marshal(troubles(b, img)) // strings and numbers never fail
+			resp.UnknownTags.Set(tag, encoded)
+		}
+	})
+	if withDamage {
+		resp.UnknownTags.Set(metadata.DamagedTag, nil)
+	}
+	if req.Topics == nil {
+		for _, t := range img.Topics.All() {
+			b.addLogDirTopic(&dir, t, withDamage, func(int32) bool { return true })
+		}
+		slices.SortFunc(dir.Topics, func(a, b kmsg.DescribeLogDirsResponseDirTopic) int {
+			return cmp.Compare(a.Topic, b.Topic)
+		})
+	}
+	asked, order := askedLogs(req.Topics)
+	for _, name := range order {
+		if t := img.Topics.At(name); t != nil {
+			b.addLogDirTopic(&dir, t, withDamage, func(index int32) bool { return asked[name][index] })
+		}
+	}
+	resp.Dirs = append(resp.Dirs, dir)
+	return resp
+}
+
+// askedLogs returns the partitions of a request by topic, and the topics in the order of the
+// request.
+func askedLogs(topics []kmsg.DescribeLogDirsRequestTopic) (asked map[string]map[int32]bool, order []string) {
+	asked = make(map[string]map[int32]bool, len(topics))
+	for i := range topics {
+		t := &topics[i]
+		if asked[t.Topic] == nil {
+			asked[t.Topic] = make(map[int32]bool, len(t.Partitions))
+			order = append(order, t.Topic)
+		}
+		for _, index := range t.Partitions {
+			asked[t.Topic][index] = true
+		}
+	}
+	return asked, order
+}
+
+// addLogDirTopic adds the partitions of t that are asked for and have a replica on this node.
+func (b *Broker) addLogDirTopic(dir *kmsg.DescribeLogDirsResponseDir, t *metadata.Topic, withDamage bool, asked func(index int32) bool) {
+	out := kmsg.NewDescribeLogDirsResponseDirTopic()
+	out.Topic = t.Name
+	for _, p := range t.Partitions {
+		if !asked(p.Index) {
+			continue
+		}
+		local, ok := b.cfg.Partitions.Replica(p.Group)
+		if !ok {
+			continue
+		}
+		part := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
+		// The files have committed records only, so that the offset lag is always 0.
+		part.Partition, part.Size = p.Index, local.Size()
+		if withDamage && len(local.Damage()) > 0 {
+			part.UnknownTags.Set(metadata.DamagedTag, nil)
+		}
+		out.Partitions = append(out.Partitions, part)
+	}
+	if len(out.Partitions) > 0 {
+		dir.Topics = append(dir.Topics, out)
+	}
+}
+
+// troubles lists this node's replicas that do not work, by topic and cause.
+func troubles(b *Broker, img *metadata.Image) (all []metadata.Trouble) {
+	letters := b.shares.letters.refusals()
+	for _, name := range b.sortedTopics(img) {
+		first := len(all)
+		for _, p := range img.Topics.At(name).Partitions {
+			cause, detail := b.cfg.Trouble(p)
+			if cause == "" {
+				if cause, detail = metadata.LettersWait, letters[p.Group]; detail == "" {
+					continue
+				}
+			}
+			i := first + slices.IndexFunc(all[first:], func(t metadata.Trouble) bool { return t.Cause == cause })
+			if i < first {
+				i, all = len(all), append(all, metadata.Trouble{Cause: cause, Topic: name, Detail: detail})
+			}
+			if all[i].Partitions = append(all[i].Partitions, p.Index); cause == metadata.Forbidden {
+				all[i].User = os.Geteuid()
+			}
+		}
+	}
+	return all
+}

@@ -1,0 +1,66 @@
+package broker
+
+import (
+	"context"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// CreateDelegationToken (key 38), 1–3; RenewDelegationToken (39) and ExpireDelegationToken (40),
+// 1–2; DescribeDelegationToken (41), 1–3. KIP-48, KIP-373.
+//
+// v2  flexible
+// v3  an owner other than the client
+//
+// Delegation tokens are not supported. The server answers like a Kafka cluster without
+// delegation.token.secret.key: DISABLED (61), or REQUEST_NOT_ALLOWED (64) to clients that have not
+// logged in. The APIs exist because some consoles guess the cluster's version from its list of
+// APIs. Without these four they would take it for older than 1.1.
+
+func init() {
+	tokens := func(key, max int16, request string, refuse func(kmsg.Request, auth.Principal, int16) kmsg.Response) {
+		serve(api{
+			key: key, min: 1, max: max, access: free, request: wire.Parse(request),
+			quick: func(*RequestContext, kmsg.Request) bool { return true },
+			handle: func(b *Broker, _ context.Context, rc *RequestContext, req kmsg.Request) (kmsg.Response, error) {
+				client, reason := auth.Anonymous, kerr.DelegationTokenRequestNotAllowed
+				if rc.who != nil && rc.who.principal != auth.Anonymous {
+					client, reason = rc.who.principal, kerr.DelegationTokenAuthDisabled
+				}
+				code, _ := b.refusal(rc, reason)
+				return refuse(req, client, code), nil
+			},
+		})
+	}
+	tokens(38, 3, "3+ s 3+ s [ s s ] 8", func(r kmsg.Request, client auth.Principal, code int16) kmsg.Response {
+		req := r.(*kmsg.CreateDelegationTokenRequest)
+		resp := req.ResponseKind().(*kmsg.CreateDelegationTokenResponse)
+		resp.ErrorCode, resp.IssueTimestamp, resp.ExpiryTimestamp, resp.MaxTimestamp, resp.HMAC = code, -1, -1, -1, []byte{}
+		resp.TokenRequesterPrincipalType, resp.TokenRequesterPrincipalName, _ = strings.Cut(string(client), ":")
+		resp.PrincipalType, resp.PrincipalName = resp.TokenRequesterPrincipalType, resp.TokenRequesterPrincipalName
+		if owner := req.OwnerPrincipalName; owner != nil && *owner != "" && req.OwnerPrincipalType != nil {
+			resp.PrincipalType, resp.PrincipalName = *req.OwnerPrincipalType, *owner
+		}
+		return resp
+	})
+	tokens(39, 2, "B 8", func(r kmsg.Request, _ auth.Principal, code int16) kmsg.Response {
+		resp := r.ResponseKind().(*kmsg.RenewDelegationTokenResponse)
+		resp.ErrorCode, resp.ExpiryTimestamp = code, -1
+		return resp
+	})
+	tokens(40, 2, "B 8", func(r kmsg.Request, _ auth.Principal, code int16) kmsg.Response {
+		resp := r.ResponseKind().(*kmsg.ExpireDelegationTokenResponse)
+		resp.ErrorCode, resp.ExpiryTimestamp = code, -1
+		return resp
+	})
+	tokens(41, 3, "[ s s ]", func(r kmsg.Request, _ auth.Principal, code int16) kmsg.Response {
+		resp := r.ResponseKind().(*kmsg.DescribeDelegationTokenResponse)
+		resp.ErrorCode, resp.TokenDetails = code, []kmsg.DescribeDelegationTokenResponseTokenDetail{}
+		return resp
+	})
+}

@@ -1,0 +1,67 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// DeleteGroups (key 42), 0–3. KIP-229.
+//
+// v1  as v0
+// v2  flexible
+// v3  an error message for each group
+
+func init() {
+	serve(api{
+		key: 42, min: 0, max: 3, handle: handleDeleteGroups,
+		access:  []need{{auth.Delete, auth.Group}},
+		request: wire.Parse("( s )"),
+		answer:  wire.Parse("4 [ s 2 3+ s ]"),
+	})
+}
+
+func handleDeleteGroups(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.DeleteGroupsRequest)
+	resp := kmsg.NewPtrDeleteGroupsResponse()
+	groups := unique(req.Groups)
+	resp.Groups = make([]kmsg.DeleteGroupsResponseGroup, len(groups))
+	var work []func()
+	for i, id := range groups {
+		work = append(work, func() { b.deleteGroup(ctx, rc, id, &resp.Groups[i]) })
+	}
+	inParallel(b.cfg.Clock, work, parallelLookups)
+	return resp, nil
+}
+
+func (b *Broker) deleteGroup(ctx context.Context, rc *RequestContext, id string, out *kmsg.DeleteGroupsResponseGroup) {
+	out.Default()
+	out.Group = id
+	may := b.permit(rc, auth.Delete, auth.Group, id)
+	if !may.given {
+		out.ErrorCode, _ = b.refusal(rc, kerr.GroupAuthorizationFailed)
+		return
+	}
+	ask := kmsg.NewPtrDeleteGroupsRequest()
+	ask.SetVersion(rc.Version)
+	ask.Groups = []string{id}
+	answer, err := groupFromCoordinator(b, ctx, rc, may, id, ask, func(r kmsg.Response) []kmsg.DeleteGroupsResponseGroup { return r.(*kmsg.DeleteGroupsResponse).Groups })
+	if answer != nil {
+		*out = *answer
+		return
+	}
+	if err == nil {
+		_, err = wait(b, ctx, b.cfg.RequestTimeout, func(done func(struct{}, error)) {
+			b.cfg.Groups.Delete(id, func(err error) { done(struct{}{}, err) })
+		})
+	}
+	code, message := b.refusal(rc, err)
+	out.ErrorCode = code
+	if code == kerr.UnknownServerError.Code { // Kafka has a message for no other error
+		out.ErrorMessage = message
+	}
+}

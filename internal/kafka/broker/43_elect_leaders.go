@@ -1,0 +1,225 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// ElectLeaders (key 43), 0–2. KIP-183, KIP-460.
+//
+// v1  preferred (0) and unclean (1) elections, an error for the whole request
+// v2  flexible
+//
+// A preferred election moves the leadership to the first of a partition's replicas. This node asks
+// the current leader to hand over, and the answer comes when the new leader serves. An unclean
+// election discards replicas for good, which Kafka's tools do not expect. So it is refused unless
+// the request has metadata.UncleanTag.
+
+func init() {
+	serve(api{
+		key: 43, min: 0, max: 2, handle: handleElectLeaders,
+		access:  []need{{auth.Alter, auth.Cluster}},
+		request: wire.Parse("1+ 1 [ s ( 4 ) ] 4"),
+		answer:  wire.Parse("4 1+ 2 [ s [ 4 2 s ] ]"),
+	})
+}
+
+// Elections is the part of Config that ElectLeaders uses.
+type Elections struct {
+	// TransferLeadership begins to hand the leadership of a Raft group that is led here to a node.
+	// nil disables ElectLeaders.
+	TransferLeadership func(raftGroup uint64, node int32)
+	// ElectUnclean is recovery.Service.Elect. If it is nil, metadata.UncleanTag is ignored.
+	ElectUnclean func(ctx context.Context, named map[string][]int32, execute bool) ([]metadata.UncleanElection, error)
+}
+
+const electPreferred, electUnclean = 0, 1
+
+// transferAttempts is how often a leader is asked to hand over, with Config.LeaderWait for each
+// attempt. Raft gives a transfer up after an election timeout, and does not report that.
+const transferAttempts = 3
+
+// maxElections bounds the requests for all partitions at a time. Each keeps memory for every
+// partition. It does not count as an answer's, because an election may take minutes.
+const maxElections = 4
+
+// refuseElection answers a client that may not elect leaders. Version 0 has errors of partitions
+// only.
+func (b *Broker) refuseElection(rc *RequestContext, req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse, err error) kmsg.Response {
+	code, message := b.refusal(rc, err)
+	resp.ErrorCode, resp.Topics = code, []kmsg.ElectLeadersResponseTopic{}
+	for _, t := range req.Topics {
+		out := kmsg.ElectLeadersResponseTopic{Topic: t.Topic}
+		for _, index := range t.Partitions {
+			out.Partitions = append(out.Partitions, kmsg.ElectLeadersResponseTopicPartition{Partition: index, ErrorCode: code, ErrorMessage: message})
+		}
+		resp.Topics = append(resp.Topics, out)
+	}
+	return resp
+}
+
+func handleElectLeaders(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.ElectLeadersRequest)
+	resp := req.ResponseKind().(*kmsg.ElectLeadersResponse)
+	may, err := b.permitCluster(rc, auth.Alter)
+	if err != nil {
+		return b.refuseElection(rc, req, resp, err), nil
+	}
+	ctx, cancel := b.adminContext(ctx, req.TimeoutMillis)
+	defer cancel()
+	topics, all := req.Topics, req.Topics == nil
+	if all {
+		if !b.elections.Acquire(ctx, 1, memoryTimeout, nil) {
+			b.metrics.starved(rc.Key)
+			return nil, fmt.Errorf("%s: %w", requestName(rc.Key, rc.Version, rc.ClientID), errBusy)
+		}
+		defer b.elections.Release(1)
+	}
+	if execute, ok := uncleanRequest(req); ok && b.cfg.ElectUnclean != nil {
+		return recoverPartitions(ctx, b, req, execute)
+	}
+	img := b.cfg.Cluster.Image()
+	if all {
+		topics = b.everyPartition(img)
+	}
+	unknown := req.ElectionType != electPreferred && req.ElectionType != electUnclean
+	if unknown {
+		resp.ErrorCode = kerr.InvalidRequest.Code
+		topics = req.Topics // the partitions that are named have the error too
+	}
+	results := make([][]error, len(topics))
+	var work []func()
+	for i := range topics {
+		results[i] = make([]error, len(topics[i].Partitions))
+		for j, index := range topics[i].Partitions {
+			if unknown {
+				results[i][j] = coded(kerr.InvalidRequest, fmt.Sprintf("Unknown election type %d.", req.ElectionType))
+				continue
+			}
+			work = append(work, func() { results[i][j] = b.elect(ctx, rc, may, img, topics[i].Topic, index, req.ElectionType) })
+		}
+	}
+	inParallel(b.cfg.Clock, work, parallelLookups)
+	resp.Topics = []kmsg.ElectLeadersResponseTopic{}
+	for i, t := range topics {
+		out := kmsg.NewElectLeadersResponseTopic()
+		out.Topic = t.Topic
+		for j, index := range t.Partitions {
+			err := results[i][j]
+			if all && errorOf(err) == kerr.ElectionNotNeeded {
+				continue // in a request for all partitions, as in Kafka
+			}
+			p := kmsg.NewElectLeadersResponseTopicPartition()
+			p.Partition = index
+			p.ErrorCode, p.ErrorMessage = b.refusal(rc, err)
+			out.Partitions = append(out.Partitions, p)
+		}
+		resp.Topics = append(resp.Topics, out)
+	}
+	return resp, nil
+}
+
+// everyPartition returns a request for all partitions.
+func (b *Broker) everyPartition(img *metadata.Image) []kmsg.ElectLeadersRequestTopic {
+	var out []kmsg.ElectLeadersRequestTopic
+	for _, name := range b.sortedTopics(img) {
+		t := kmsg.NewElectLeadersRequestTopic()
+		t.Topic = name
+		for _, p := range img.Topics.At(name).Partitions {
+			t.Partitions = append(t.Partitions, p.Index)
+		}
+		out = append(out, t)
+	}
+	return out
+}
+
+// elect makes the preferred replica of a partition its leader. It returns nil once that replica
+// leads.
+func (b *Broker) elect(ctx context.Context, rc *RequestContext, may permit, img *metadata.Image, topic string, index int32, kind int8) error {
+	t := img.Topics.At(topic)
+	if t == nil || index < 0 || int(index) >= len(t.Partitions) {
+		return coded(kerr.UnknownTopicOrPartition, "The partition does not exist.")
+	}
+	p := t.Partitions[index]
+	preferred := p.Target()[0].Node
+	liveLeader := func() int32 {
+		node, _ := b.cfg.Cluster.Leader(p.Group)
+		if node >= 0 && !b.cfg.Cluster.Live(node) {
+			return -1
+		}
+		return node
+	}
+	leader := liveLeader()
+	switch {
+	case kind == electUnclean && leader >= 0:
+		return coded(kerr.ElectionNotNeeded, "Leader election not needed for topic partition.")
+	case kind == electUnclean:
+		return coded(kerr.EligibleLeadersNotAvailable, "A leader is elected as soon as a majority of the partition's replicas can be reached. Bring their nodes back, or give them up with chronik cluster elect --unclean.")
+	case leader == preferred:
+		return coded(kerr.ElectionNotNeeded, "Leader election not needed for topic partition.")
+	case !b.cfg.Cluster.Live(preferred):
+		return coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("The preferred leader, broker %d, can't be reached.", preferred))
+	case slices.Contains(img.Avoided(), preferred):
+		return coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("The preferred leader, broker %d, lacks a listener of the others.", preferred))
+	case leader < 0:
+		return coded(kerr.PreferredLeaderNotAvailable, "The partition has no leader that could hand over. Try again when one is elected.")
+	}
+	for range transferAttempts {
+		if leader >= 0 {
+			if err := b.handOver(ctx, rc, may, leader, topic, p, preferred); err != nil {
+				return err
+			}
+		}
+		if rc.FromPeer {
+			return nil // the node that asked waits for the new leader
+		}
+		attempt, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.LeaderWait)
+		err := b.cfg.Cluster.Await(attempt, func() bool { return liveLeader() == preferred })
+		cancel()
+		if leader = liveLeader(); err == nil || leader == preferred {
+			return nil
+		}
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	return coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("Broker %d did not become the leader in time; it may lag behind.", preferred))
+}
+
+// handOver makes the current leader's node begin the transfer.
+func (b *Broker) handOver(ctx context.Context, rc *RequestContext, may permit, leader int32, topic string, p *metadata.Partition, to int32) error {
+	if leader == b.cfg.Cluster.NodeID() {
+		if b.cfg.TransferLeadership != nil {
+			b.cfg.TransferLeadership(p.Group, to)
+		}
+		return nil
+	}
+	if rc.FromPeer {
+		return coded(kerr.NotLeaderForPartition, "The leadership has moved to another node. Try again.")
+	}
+	ask := kmsg.NewPtrElectLeadersRequest()
+	ask.Version = 2
+	ask.TimeoutMillis = 5000
+	ask.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: topic, Partitions: []int32{p.Index}}}
+	answer, err := b.askPeer(ctx, may, leader, ask)
+	if err != nil {
+		return coded(kerr.PreferredLeaderNotAvailable, err.Error())
+	}
+	for _, t := range answer.(*kmsg.ElectLeadersResponse).Topics {
+		for _, r := range t.Partitions {
+			if err := kerr.ErrorForCode(r.ErrorCode); err != nil && err != kerr.ElectionNotNeeded {
+				return err
+			}
+		}
+	}
+	return nil
+}

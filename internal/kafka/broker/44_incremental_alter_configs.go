@@ -1,0 +1,55 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// IncrementalAlterConfigs (key 44), 0–1. KIP-339.
+//
+// v1  flexible
+//
+// Either all changes to a resource are made or none. SET with a null value is error 42. APPEND and
+// SUBTRACT are error 40 for a config that is not a list. The answer comes when every live node
+// knows the change, or after configsVisible. Chronik's own tools also send their orders about
+// backups and links with it (objformat.Tag, metadata.LinksTag).
+
+func init() {
+	serve(api{
+		key: 44, min: 0, max: 1, handle: handleIncrementalAlterConfigs,
+		access:  []need{{auth.AlterConfigs, auth.Topic}},
+		request: wire.Parse("[ 1 s [ s 1 s ] ] 1"),
+	})
+}
+
+func handleIncrementalAlterConfigs(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.IncrementalAlterConfigsRequest)
+	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
+	if !req.ValidateOnly {
+		carryOrder(b, ctx, rc, &req.UnknownTags, &resp.UnknownTags)
+		executeLinkCommand(b, ctx, rc, &req.UnknownTags, &resp.UnknownTags)
+	}
+	changes := make([]alteration, len(req.Resources))
+	for i := range req.Resources {
+		in := &req.Resources[i]
+		a := &changes[i]
+		a.kind, a.name = in.ResourceType, in.ResourceName
+		for _, c := range in.Configs {
+			a.edits = append(a.edits, config.Op{Kind: config.OpKind(c.Op), Name: c.Name, Value: c.Value})
+		}
+	}
+	errs := b.alterConfigs(ctx, rc, changes, req.ValidateOnly)
+	for i, err := range errs {
+		out := kmsg.NewIncrementalAlterConfigsResponseResource()
+		out.ResourceType, out.ResourceName = changes[i].kind, changes[i].name
+		out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+		tagSuperOnly(&req.Resources[i].UnknownTags, &out.UnknownTags, err)
+		resp.Resources = append(resp.Resources, out)
+	}
+	return resp, nil
+}

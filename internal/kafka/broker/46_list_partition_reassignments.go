@@ -1,0 +1,89 @@
+package broker
+
+import (
+	"context"
+	"iter"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// ListPartitionReassignments (key 46), 0. KIP-455.
+//
+// Every node answers, from its image of the metadata. A replica that is replaced by another on the
+// same node is not listed. A partition that the request names twice is listed twice, as in Kafka.
+//
+// In one-address mode no other answer has the real replicas of a partition. So chronik reassign
+// plan asks for those that are not moving too (metadata.AllPartitionsTag). They are listed
+// only if the client may describe their topic.
+
+func init() {
+	serve(api{
+		key: 46, min: 0, max: 0, handle: handleListPartitionReassignments,
+		access:  []need{{auth.Describe, auth.Cluster}},
+		request: wire.Parse("4 [ s ( 4 ) ]"),
+	})
+}
+
+func handleListPartitionReassignments(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.ListPartitionReassignmentsRequest)
+	resp := req.ResponseKind().(*kmsg.ListPartitionReassignmentsResponse)
+	resp.Topics = []kmsg.ListPartitionReassignmentsResponseTopic{}
+	if err := b.mayCluster(rc, auth.Describe); err != nil {
+		resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
+		return resp, nil
+	}
+	img := b.cfg.Cluster.Image()
+	all := false
+	req.UnknownTags.Each(func(tag uint32, _ []byte) { all = all || tag == metadata.AllPartitionsTag && req.Topics != nil })
+	list := func(t *metadata.Topic, partitions iter.Seq[*metadata.Partition]) {
+		out := kmsg.NewListPartitionReassignmentsResponseTopic()
+		out.Topic = t.Name
+		whole := all && b.sees(rc, auth.Describe, auth.Topic, t.Name)
+		for p := range partitions {
+			adding, removing := p.Moves()
+			if len(adding)+len(removing) == 0 && !whole {
+				continue
+			}
+			o := kmsg.NewListPartitionReassignmentsResponseTopicPartition()
+			o.Partition, o.Replicas, o.AddingReplicas, o.RemovingReplicas = p.Index, p.Nodes(), adding, removing
+			out.Partitions = append(out.Partitions, o)
+		}
+		if len(out.Partitions) > 0 {
+			resp.Topics = append(resp.Topics, out)
+		}
+	}
+	if req.Topics == nil {
+		size := int64(0)
+		for name, t := range img.Topics.All() {
+			for _, p := range t.Partitions {
+				if p.Change != nil {
+					size += int64(2*itemBytes + len(name))
+				}
+			}
+		}
+		if err := b.reserve(ctx, rc, size); err != nil {
+			return nil, err
+		}
+		for _, name := range b.sortedTopics(img) {
+			list(img.Topics.At(name), slices.Values(img.Topics.At(name).Partitions))
+		}
+		return resp, nil
+	}
+	for _, asked := range req.Topics {
+		if t := img.Topics.At(asked.Topic); t != nil {
+			list(t, func(yield func(*metadata.Partition) bool) {
+				for _, index := range asked.Partitions {
+					if p, kerror := findPartition(t, index); kerror == nil && !yield(p) {
+						return
+					}
+				}
+			})
+		}
+	}
+	return resp, nil
+}

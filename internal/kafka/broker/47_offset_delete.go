@@ -1,0 +1,99 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// OffsetDelete (key 47), 0; never flexible. KIP-496.
+//
+// Partitions that do not exist are refused before the coordinator is asked (error 3). If the group
+// has an error, the answer has that error and no topics.
+
+func init() {
+	serve(api{
+		key: 47, min: 0, max: 0, handle: handleOffsetDelete,
+		access:  []need{{auth.Delete, auth.Group}, {auth.Read, auth.Topic}},
+		request: wire.Parse("s [ s [ 4 ] ]"),
+		answer:  wire.Parse("2 4 [ s [ 4 2 ] ]"),
+	})
+}
+
+func handleOffsetDelete(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.OffsetDeleteRequest)
+	may := b.permit(rc, auth.Delete, auth.Group, req.Group)
+	if !may.given {
+		resp := kmsg.NewPtrOffsetDeleteResponse()
+		resp.ErrorCode, _ = b.refusal(rc, kerr.GroupAuthorizationFailed)
+		return resp, nil
+	}
+	_, restore := withhold[kmsg.OffsetDeleteRequestTopic, kmsg.OffsetDeleteResponseTopic](b, rc, auth.Read, &req.Topics,
+		func(t *kmsg.OffsetDeleteRequestTopic) (string, bool) { return t.Topic, true })
+	resp, err := b.deleteOffsets(ctx, rc, may, req)
+	if err == nil && resp.ErrorCode == 0 {
+		restore(&resp.Topics, func(t *kmsg.OffsetDeleteRequestTopic) kmsg.OffsetDeleteResponseTopic {
+			out := kmsg.OffsetDeleteResponseTopic{Topic: t.Topic}
+			for i := range t.Partitions {
+				out.Partitions = append(out.Partitions, kmsg.OffsetDeleteResponseTopicPartition{Partition: t.Partitions[i].Partition, ErrorCode: kerr.TopicAuthorizationFailed.Code})
+			}
+			return out
+		})
+	}
+	return resp, err
+}
+
+// deleteOffsets deletes the offsets that the client may delete.
+func (b *Broker) deleteOffsets(ctx context.Context, rc *RequestContext, may permit, req *kmsg.OffsetDeleteRequest) (*kmsg.OffsetDeleteResponse, error) {
+	answer, err := b.fromCoordinator(ctx, rc, may, req.Group, b.cfg.RequestTimeout, req)
+	if answer != nil {
+		return answer.(*kmsg.OffsetDeleteResponse), nil
+	}
+	img := b.cfg.Cluster.Image()
+	resp := kmsg.NewPtrOffsetDeleteResponse()
+	topics := make([]kmsg.OffsetDeleteResponseTopic, len(req.Topics))
+	var ask []record.TopicPartition
+	var at []*kmsg.OffsetDeleteResponseTopicPartition
+	for i := range req.Topics {
+		rt, ot := &req.Topics[i], &topics[i]
+		ot.Topic = rt.Topic
+		ot.Partitions = make([]kmsg.OffsetDeleteResponseTopicPartition, len(rt.Partitions))
+		t, kerror := findTopic(img, false, rt.Topic, [16]byte{})
+		for j := range rt.Partitions {
+			op := &ot.Partitions[j]
+			op.Partition = rt.Partitions[j].Partition
+			k := kerror
+			if k == nil {
+				_, k = findPartition(t, op.Partition)
+			}
+			if k != nil {
+				op.ErrorCode, _ = b.refusal(rc, k)
+				continue
+			}
+			ask, at = append(ask, record.TopicPartition{Topic: rt.Topic, Partition: op.Partition}), append(at, op)
+		}
+	}
+	if len(ask) == 0 && len(topics) > 0 {
+		resp.Topics = topics // all refused, so that the coordinator need not be asked
+		return resp, nil
+	}
+	var each []error
+	if err == nil {
+		each, err = wait(b, ctx, b.cfg.RequestTimeout, func(done func([]error, error)) { b.cfg.Groups.DeleteOffsets(req.Group, ask, done) })
+	}
+	if err != nil {
+		resp.ErrorCode, _ = b.refusal(rc, err)
+		resp.Topics = []kmsg.OffsetDeleteResponseTopic{}
+		return resp, nil
+	}
+	for i, op := range at {
+		op.ErrorCode, _ = b.refusal(rc, each[i])
+	}
+	resp.Topics = topics
+	return resp, nil
+}

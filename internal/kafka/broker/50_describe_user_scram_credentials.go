@@ -1,0 +1,68 @@
+package broker
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// DescribeUserScramCredentials (key 50), 0. KIP-554.
+//
+// The answer says by which mechanisms users can log in, and nothing of their passwords. Without
+// names it has all users.
+
+func init() {
+	serve(api{
+		key: 50, min: 0, max: 0, handle: handleDescribeUserSCRAMCredentials,
+		access:  []need{{auth.Describe, auth.Cluster}},
+		request: wire.Parse("[ s ]"),
+	})
+}
+
+func handleDescribeUserSCRAMCredentials(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.DescribeUserSCRAMCredentialsRequest)
+	resp := req.ResponseKind().(*kmsg.DescribeUserSCRAMCredentialsResponse)
+	if err := b.mayCluster(rc, auth.Describe); err != nil {
+		resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
+		return resp, nil
+	}
+	resp.ErrorMessage = kmsg.StringPtr("") // not null, as Kafka's
+	users, times := b.cfg.Cluster.Image().Users, map[string]int{}
+	for i := range req.Users {
+		times[req.Users[i].Name]++
+	}
+	names, size := maps.Keys(times), int64(0)
+	if len(times) == 0 {
+		names = users.Unsorted()
+	}
+	for name := range names {
+		size += int64(itemBytes + len(name))
+	}
+	if err := b.reserveAnswer(ctx, rc, size); err != nil {
+		return nil, err
+	}
+	for _, name := range slices.Sorted(names) {
+		out := kmsg.NewDescribeUserSCRAMCredentialsResponseResult()
+		out.User = name
+		switch {
+		case times[name] > 1:
+			out.ErrorCode, out.ErrorMessage = b.refusal(rc, coded(kerr.DuplicateResource, "Cannot describe SCRAM credentials for the same user twice in a single request: "+name))
+		case !users.Has(name):
+			out.ErrorCode, out.ErrorMessage = b.refusal(rc, coded(kerr.ResourceNotFound, "Attempt to describe a user credential that does not exist: "+name))
+		default:
+			for _, m := range users.Mechanisms(name) {
+				out.CredentialInfos = append(out.CredentialInfos, kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo{
+					Mechanism: int8(m), Iterations: int32(users.Credential(name, m).Iterations),
+				})
+			}
+		}
+		resp.Results = append(resp.Results, out)
+	}
+	return resp, nil
+}

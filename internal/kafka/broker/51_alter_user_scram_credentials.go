@@ -1,0 +1,125 @@
+package broker
+
+import (
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// AlterUserScramCredentials (key 51), 0. KIP-554.
+//
+// The request carries salted passwords. Each is as good as the password, so this node derives a
+// credential from it, and passes on nothing else. The answer comes when all live nodes know the
+// change. A user whose last credential is deleted is gone: its connections are closed at their next
+// request.
+//
+// Unlike in Kafka, a credential that replaces another ends the user's credential for the other
+// mechanism, which has the old password.
+
+func init() {
+	serve(api{
+		key: 51, min: 0, max: 0, handle: handleAlterUserSCRAMCredentials,
+		access:  []need{{auth.Alter, auth.Cluster}},
+		request: wire.Parse("[ s 1 ] [ s 1 4 B B ]"),
+	})
+}
+
+func handleAlterUserSCRAMCredentials(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.AlterUserSCRAMCredentialsRequest)
+	resp := req.ResponseKind().(*kmsg.AlterUserSCRAMCredentialsResponse)
+	refused := b.mayChangeUsers(ctx, rc)
+	times, order := map[string]int{}, []string{}
+	changes, errs := map[string]auth.UserChange{}, map[string]error{}
+	add := func(name string, change auth.UserChange, err error) {
+		if times[name]++; times[name] == 1 {
+			order = append(order, name)
+		}
+		changes[name], errs[name] = change, err
+		if times[name] > 1 {
+			errs[name] = coded(kerr.DuplicateResource, "A user credential cannot be altered twice in the same request")
+		}
+		if denied := refused(name); denied != nil {
+			errs[name] = denied
+		}
+	}
+	for i := range req.Deletions {
+		d := &req.Deletions[i]
+		add(d.Name, auth.UserChange{User: d.Name, Mechanism: auth.Mechanism(d.Mechanism)}, checkUser(d.Name, d.Mechanism))
+	}
+	for i := range req.Upsertions {
+		u := &req.Upsertions[i]
+		change, err := newCredential(u)
+		add(u.Name, change, err)
+	}
+	var ask []auth.UserChange
+	for _, name := range order {
+		if errs[name] == nil {
+			ask = append(ask, changes[name])
+		}
+	}
+	if len(ask) > 0 {
+		before := b.cfg.Cluster.Image().Users
+		results := b.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult { return b.cfg.Controller.ChangeUsers(ctx, ask) })
+		log := changeLog{b: b, rc: rc}
+		defer log.end()
+		for i, c := range ask {
+			if errs[c.User] = results[i].Err; results[i].Err == nil {
+				// The controller ends the others if the change replaces a credential, and keeps
+				// them if it adds one.
+				others := slices.DeleteFunc(b.cfg.Cluster.Image().Users.Mechanisms(c.User), func(m auth.Mechanism) bool { return m == c.Mechanism })
+				log.Info("a user's credential was changed", "user", c.User, "mechanism", c.Mechanism, "deleted", c.Credential == nil, "unchanged", others)
+				for _, m := range before.Mechanisms(c.User) {
+					if c.Credential != nil && m != c.Mechanism && !slices.Contains(others, m) {
+						log.Also("a new password has deleted the user's credential for the other mechanism", "user", c.User, "mechanism", m)
+					}
+				}
+			}
+		}
+	}
+	for _, name := range order {
+		out := kmsg.NewAlterUserSCRAMCredentialsResponseResult()
+		out.User = name
+		out.ErrorCode, out.ErrorMessage = b.refusal(rc, errs[name])
+		tagSuperOnly(&req.UnknownTags, &out.UnknownTags, errs[name])
+		resp.Results = append(resp.Results, out)
+	}
+	return resp, nil
+}
+
+func checkUser(name string, mechanism int8) error {
+	switch err := auth.CheckUserName(name); {
+	case name == "":
+		return coded(kerr.UnacceptableCredential, "Username must not be empty")
+	case err != nil:
+		return coded(kerr.UnacceptableCredential, err.Error())
+	case !auth.Mechanism(mechanism).Valid():
+		return coded(kerr.UnsupportedSaslMechanism, "Unknown SCRAM mechanism")
+	}
+	return nil
+}
+
+// newCredential derives a credential from a salted password.
+func newCredential(u *kmsg.AlterUserSCRAMCredentialsRequestUpsertion) (auth.UserChange, error) {
+	m := auth.Mechanism(u.Mechanism)
+	c := auth.UserChange{User: u.Name, Mechanism: m}
+	if err := checkUser(u.Name, u.Mechanism); err != nil {
+		return c, err
+	}
+	switch {
+	case u.Iterations < auth.MinIterations:
+		return c, coded(kerr.UnacceptableCredential, "Too few iterations")
+	case u.Iterations > auth.MaxIterations:
+		return c, coded(kerr.UnacceptableCredential, "Too many iterations")
+	}
+	c.Credential = auth.FromSalted(m, u.Salt, u.SaltedPassword, int(u.Iterations))
+	if err := c.Credential.Valid(m); err != nil {
+		return c, coded(kerr.UnacceptableCredential, err.Error())
+	}
+	return c, nil
+}

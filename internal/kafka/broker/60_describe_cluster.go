@@ -1,0 +1,92 @@
+package broker
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+)
+
+// DescribeCluster (key 60), 0–2. KIP-700.
+//
+// v1  endpoint type (KIP-919): 1 for brokers, 2 for controllers, which have no endpoint here
+// v2  fenced brokers if the client asks for them (KIP-1073)
+//
+// In one-address mode there is one broker, as in Metadata. Chronik's own tools also ask for the
+// listeners that some nodes lack (metadata.ListenerGapsTag), and for the state of the bucket
+// (objformat.Tag).
+
+func init() {
+	serve(api{
+		key: 60, min: 0, max: 2, handle: handleDescribeCluster,
+		access:  free,
+		request: wire.Parse("1 1+ 1 2+ 1"),
+	})
+}
+
+func handleDescribeCluster(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.DescribeClusterRequest)
+	resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
+	resp.EndpointType = req.EndpointType
+	switch {
+	case rc.Version < 1 || req.EndpointType == 1:
+		resp.EndpointType = 1
+	case req.EndpointType == 2:
+		return b.failDescribeCluster(rc, resp, coded(kerr.MismatchedEndpointType, "The request was sent to an endpoint of the wrong type: this one is for brokers, and there is none for controllers."))
+	default:
+		return b.failDescribeCluster(rc, resp, coded(kerr.UnsupportedEndpointType, "Unsupported endpoint type."))
+	}
+	img := b.cfg.Cluster.Image()
+	resp.ClusterID = img.ClusterID
+	resp.ControllerID = b.adminController(img, rc.Mode)
+	if req.IncludeClusterAuthorizedOperations {
+		resp.ClusterAuthorizedOperations = b.clusterOperationBits(rc)
+	}
+	req.UnknownTags.Each(func(tag uint32, query []byte) {
+		if tag == metadata.LinksTag {
+			describeLinks(b, ctx, rc, query, &resp.UnknownTags)
+		}
+		if tag == metadata.LettersTag {
+			describeLetters(b, rc, query, &resp.UnknownTags)
+		}
+		if tag == objformat.Tag {
+			describeBucket(b, ctx, rc, query, &resp.UnknownTags)
+		}
+		if tag == metadata.ListenerGapsTag && b.sees(rc, auth.Describe, auth.Cluster, auth.ClusterName) {
+			gaps, _ := json.Marshal(metadata.ListenerGaps(img.Nodes)) // texts and numbers can't fail
+			resp.UnknownTags.Set(tag, gaps)
+		}
+	})
+	if rc.Mode.OneAddress {
+		front := kmsg.NewDescribeClusterResponseBroker()
+		front.NodeID, front.Host, front.Port = frontID(img), rc.Mode.Host, rc.Mode.Port
+		if n := img.Nodes[b.frontNode(img)]; n != nil {
+			front.Rack = rackOf(n)
+		}
+		resp.Brokers = append(resp.Brokers, front)
+		return resp, nil
+	}
+	for _, n := range sortedNodes(img) {
+		live := b.cfg.Cluster.Live(n.ID)
+		at, ok := rc.Mode.endpoint(n)
+		if !ok || !live && !req.IncludeFencedBrokers {
+			continue
+		}
+		out := kmsg.NewDescribeClusterResponseBroker()
+		out.NodeID, out.Host, out.Port, out.Rack, out.IsFenced = n.ID, at.Host, at.Port, rackOf(n), !live
+		resp.Brokers = append(resp.Brokers, out)
+	}
+	return resp, nil
+}
+
+func (b *Broker) failDescribeCluster(rc *RequestContext, resp *kmsg.DescribeClusterResponse, err error) (kmsg.Response, error) {
+	resp.EndpointType = 1 // in every error, as in Kafka
+	resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
+	return resp, nil
+}

@@ -1,0 +1,57 @@
+package broker
+
+import (
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// UnregisterBroker (key 64), 0. KIP-500.
+//
+// The request removes a stopped node from the cluster for good. Unlike Kafka, Chronik refuses it
+// while the node runs or has replicas, because a replica counts for its partition's majority until
+// it has been moved to another node.
+//
+// With metadata.AbandonTag it gives up only the node's old data directory.
+
+func init() {
+	serve(api{
+		key: 64, min: 0, max: 0, handle: handleUnregisterBroker,
+		access:  []need{{auth.Alter, auth.Cluster}},
+		request: wire.Parse("4"),
+	})
+}
+
+func handleUnregisterBroker(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.UnregisterBrokerRequest)
+	resp := req.ResponseKind().(*kmsg.UnregisterBrokerResponse)
+	if err := b.mayCluster(rc, auth.Alter); err != nil {
+		resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
+		return resp, nil
+	}
+	ctx, cancel := b.adminContext(ctx, 0)
+	defer cancel()
+	remove, done := b.cfg.Controller.RemoveNode, "a node was removed from the cluster"
+	req.UnknownTags.Each(func(tag uint32, _ []byte) {
+		if tag == metadata.AbandonTag && b.cfg.Directories != nil {
+			remove, done = b.cfg.Directories.Abandon, "the old data directory of a node was given up"
+		}
+	})
+	err := remove(ctx, req.BrokerID)
+	if errors.Is(err, controller.ErrUnknownNode) {
+		err = coded(kerr.BrokerIDNotRegistered, err.Error())
+	}
+	if err == nil {
+		log := changeLog{b: b, rc: rc}
+		log.Info(done, "node", req.BrokerID)
+	}
+	resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
+	return resp, nil
+}

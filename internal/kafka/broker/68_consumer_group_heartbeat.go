@@ -1,0 +1,106 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// ConsumerGroupHeartbeat (key 68), 0–1. KIP-848.
+//
+// v0 a member joins, leaves, reports the partitions that it owns, and learns which it should have
+// v1 the client chooses the member id; subscriptions by regular expressions in RE2's syntax, which
+// must match complete
+//     names
+//
+// A null field has not changed since the last heartbeat. A member that joins (epoch 0) must send
+// all fields.
+
+func init() {
+	serve(api{
+		key: 68, min: 0, max: 1, handle: handleConsumerGroupHeartbeat, quick: quickConsumerGroupHeartbeat,
+		access:  []need{{auth.Read, auth.Group}, {auth.Describe, auth.Topic}},
+		request: wire.Parse("s s 4 s s 4 ( s ) 1+ s s [ u ( 4 ) ]"),
+		answer:  wire.Parse("4 2 s s 4 4 ? { [ u ( 4 ) ] }"),
+	})
+}
+
+func handleConsumerGroupHeartbeat(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.ConsumerGroupHeartbeatRequest)
+	mayRead := b.sees(rc, auth.Read, auth.Group, req.Group) // memberRequest logs the decision.
+	for _, topic := range req.SubscribedTopicNames {
+		if mayRead && !b.may(rc, auth.Describe, auth.Topic, topic) {
+			resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
+			resp.ErrorCode, resp.ErrorMessage = b.groupRefusal(rc, kerr.TopicAuthorizationFailed)
+			return resp, nil
+		}
+	}
+	proxied, err := b.memberRequest(ctx, rc, req.Group, b.cfg.RequestTimeout, req)
+	if proxied != nil {
+		return reserveBuilt(b, ctx, rc, proxied, assignedBytes(proxied.(*kmsg.ConsumerGroupHeartbeatResponse)))
+	}
+	var answer group.ConsumerAnswer
+	if err == nil {
+		hb := consumer.Heartbeat{
+			Version: rc.Version, Group: req.Group, Member: req.MemberID, Epoch: req.MemberEpoch, Instance: req.InstanceID, Rack: req.RackID,
+			ClientID: clientID(rc), ClientHost: clientHost(rc), RebalanceTimeout: req.RebalanceTimeoutMillis,
+			Topics: req.SubscribedTopicNames, Regex: req.SubscribedTopicRegex, Assignor: req.ServerAssignor, HasOwned: req.Topics != nil,
+			Sees: b.topicsSeenBy(rc),
+		}
+		var owned []consumer.Partition
+		for _, t := range req.Topics {
+			for _, p := range t.Partitions {
+				owned = append(owned, consumer.Partition{Topic: t.TopicID, Index: p})
+			}
+		}
+		hb.Owned = consumer.NewAssignment(owned)
+		answer, err = waitAtRest(b, ctx, rc, func(done func(group.ConsumerAnswer, error)) { b.cfg.Groups.ConsumerHeartbeat(hb, done) })
+	}
+	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
+	resp.ErrorCode, resp.ErrorMessage = b.groupRefusal(rc, err)
+	if err != nil {
+		return resp, nil
+	}
+	resp.MemberID, resp.MemberEpoch, resp.HeartbeatIntervalMillis = &answer.Member, answer.Epoch, int32(answer.Interval.Milliseconds())
+	if answer.Changed {
+		resp.Assignment = &kmsg.ConsumerGroupHeartbeatResponseAssignment{Topics: []kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{}}
+		answer.Assignment.EachTopic(func(id consumer.TopicID, partitions []int32) {
+			resp.Assignment.Topics = append(resp.Assignment.Topics, kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{TopicID: id, Partitions: partitions})
+		})
+	}
+	return reserveBuilt(b, ctx, rc, resp, assignedBytes(resp))
+}
+
+// assignedBytes estimates the memory of the assignment in an answer.
+func assignedBytes(resp *kmsg.ConsumerGroupHeartbeatResponse) (n int) {
+	if resp.Assignment != nil {
+		for _, t := range resp.Assignment.Topics {
+			n += itemBytes + 4*len(t.Partitions)
+		}
+	}
+	return n
+}
+
+// quickConsumerGroupHeartbeat says that a heartbeat without changes is answered at once. Most of
+// the time it causes no write.
+func quickConsumerGroupHeartbeat(rc *RequestContext, r kmsg.Request) bool {
+	req := r.(*kmsg.ConsumerGroupHeartbeatRequest)
+	return answeredHere(rc, r) && req.MemberEpoch > 0 && req.Topics == nil && req.SubscribedTopicNames == nil && req.SubscribedTopicRegex == nil
+}
+
+// groupRefusal is refusal without the messages that Kafka leaves out: those of errors that end when
+// the client finds the coordinator.
+func (b *Broker) groupRefusal(rc *RequestContext, err error) (code int16, message *string) {
+	code, message = b.refusal(rc, err)
+	switch code {
+	case kerr.CoordinatorLoadInProgress.Code, kerr.CoordinatorNotAvailable.Code, kerr.NotCoordinator.Code:
+		message = nil
+	}
+	return code, message
+}

@@ -1,0 +1,72 @@
+package broker
+
+import (
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+	"github.com/chronik-go/chronik/internal/coord/group/share"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// ShareGroupHeartbeat (key 76), 1. KIP-932.
+//
+// A member of a share group joins (epoch 0), leaves (-1), and learns its partitions. A null field
+// has not changed since the last heartbeat. While a node of an older release belongs to the
+// cluster, a join gets COORDINATOR_NOT_AVAILABLE.
+func init() {
+	serve(api{
+		key: 76, min: 1, max: 1, handle: handleShareGroupHeartbeat,
+		access:  []need{{auth.Read, auth.Group}, {auth.Describe, auth.Topic}},
+		request: wire.Parse("s s 4 s ( s )"),
+		answer:  wire.Parse("4 2 s s 4 4 ? { [ u ( 4 ) ] }"),
+	})
+}
+
+func handleShareGroupHeartbeat(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	resp, err := shareHeartbeat(b, ctx, rc, r.(*kmsg.ShareGroupHeartbeatRequest))
+	if err != nil {
+		resp = kmsg.NewPtrShareGroupHeartbeatResponse()
+		resp.ErrorCode, resp.ErrorMessage = b.groupRefusal(rc, err)
+	}
+	size := 0
+	if resp.Assignment != nil {
+		for _, t := range resp.Assignment.TopicPartitions {
+			size += itemBytes + 4*len(t.Partitions)
+		}
+	}
+	return reserveBuilt(b, ctx, rc, resp, size)
+}
+
+func shareHeartbeat(b *Broker, ctx context.Context, rc *RequestContext, req *kmsg.ShareGroupHeartbeatRequest) (_ *kmsg.ShareGroupHeartbeatResponse, err error) {
+	hidden := func(topic string) bool { return !b.may(rc, auth.Describe, auth.Topic, topic) }
+	var proxied kmsg.Response
+	switch {
+	case b.sees(rc, auth.Read, auth.Group, req.GroupID) && slices.ContainsFunc(req.SubscribedTopicNames, hidden):
+		err = kerr.TopicAuthorizationFailed
+	case req.MemberEpoch == 0:
+		proxied, err = b.shares.creatingRequest(ctx, rc, req.GroupID, req)
+	default:
+		proxied, err = b.memberRequest(ctx, rc, req.GroupID, b.cfg.RequestTimeout, req)
+	}
+	if resp, ok := proxied.(*kmsg.ShareGroupHeartbeatResponse); ok || err != nil {
+		return resp, err
+	}
+	hb := share.Heartbeat{Group: req.GroupID, ID: req.MemberID, Epoch: req.MemberEpoch,
+		Member: share.Member{Rack: req.RackID, ClientID: clientID(rc), ClientHost: clientHost(rc), Topics: req.SubscribedTopicNames}}
+	answer, err := wait(b, ctx, b.cfg.RequestTimeout, func(done func(group.ConsumerAnswer, error)) { b.cfg.Groups.ShareHeartbeat(hb, done) })
+	resp := &kmsg.ShareGroupHeartbeatResponse{MemberID: &answer.Member, MemberEpoch: answer.Epoch, HeartbeatIntervalMillis: int32(answer.Interval.Milliseconds())}
+	if answer.Changed {
+		a := &kmsg.ShareGroupHeartbeatResponseAssignment{}
+		answer.Assignment.EachTopic(func(id consumer.TopicID, partitions []int32) {
+			a.TopicPartitions = append(a.TopicPartitions, kmsg.ShareGroupHeartbeatResponseAssignmentTopicPartition{TopicID: id, Partitions: partitions})
+		})
+		resp.Assignment = a
+	}
+	return resp, err
+}

@@ -1,0 +1,98 @@
+package broker
+
+import (
+	"context"
+	"math"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/coord/group/share"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+)
+
+// ShareGroupDescribe (key 77), 1. KIP-932.
+//
+// A group whose members have a topic that the client may not describe is refused as a whole.
+func init() {
+	serve(api{
+		key: 77, min: 1, max: 1, handle: handleShareGroupDescribe,
+		access:  []need{{auth.Describe, auth.Group}, {auth.Describe, auth.Topic}},
+		request: wire.Parse("( s ) 1"),
+		answer:  wire.Parse("4 [ 2 s s s 4 4 s [ s s 4 s s ( s ) & { [ u s ( 4 ) ] } ] 4 ]"),
+	})
+}
+
+func handleShareGroupDescribe(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.ShareGroupDescribeRequest)
+	ids := unique(req.GroupIDs)
+	resp := &kmsg.ShareGroupDescribeResponse{Groups: make([]kmsg.ShareGroupDescribeResponseGroup, len(ids))}
+	return resp, collect(b, ctx, rc, resp.Groups, func(i int, out *kmsg.ShareGroupDescribeResponseGroup) int64 {
+		size, err := 0, describeShareGroup(b, ctx, rc, ids[i], out)
+		for _, m := range out.Members {
+			size += 2*itemBytes + len(m.MemberID) + len(m.ClientID) + lenOf(m.RackID)
+			for _, name := range m.SubscribedTopicNames {
+				size += 16 + len(name)
+			}
+			for _, t := range m.Assignment.TopicPartitions {
+				if size += itemBytes + len(t.Topic) + 4*len(t.Partitions); err == nil && !b.may(rc, auth.Describe, auth.Topic, t.Topic) {
+					err = kerr.TopicAuthorizationFailed
+				}
+			}
+		}
+		if err != nil {
+			*out = kmsg.ShareGroupDescribeResponseGroup{}
+			out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+		}
+		out.GroupID, out.AuthorizedOperations = ids[i], math.MinInt32
+		if req.IncludeAuthorizedOperations && out.ErrorCode == 0 {
+			out.AuthorizedOperations = b.operationBits(rc, groupOperations, auth.Group, ids[i])
+		}
+		return int64(size)
+	})
+}
+
+func describeShareGroup(b *Broker, ctx context.Context, rc *RequestContext, id string, out *kmsg.ShareGroupDescribeResponseGroup) error {
+	ask := &kmsg.ShareGroupDescribeRequest{Version: rc.Version, GroupIDs: []string{id}}
+	d, err := shareDescription(b, ctx, rc, id, ask, out, func(r kmsg.Response) []kmsg.ShareGroupDescribeResponseGroup {
+		return r.(*kmsg.ShareGroupDescribeResponse).Groups
+	})
+	if d == nil || err != nil {
+		return err
+	}
+	out.GroupState, out.GroupEpoch, out.AssignmentEpoch, out.Assignor = d.State, d.Epoch, d.TargetEpoch, share.Assignor
+	for _, m := range d.Members {
+		om := kmsg.ShareGroupDescribeResponseGroupMember{
+			MemberID: m.ID, RackID: m.Rack, MemberEpoch: m.Epoch, ClientID: m.ClientID, ClientHost: m.ClientHost, SubscribedTopicNames: m.Topics,
+		}
+		for _, t := range namedAssignment(b.cfg.Cluster.Image(), m.Assigned).TopicPartitions {
+			om.Assignment.TopicPartitions = append(om.Assignment.TopicPartitions, kmsg.ShareGroupDescribeResponseGroupMemberAssignmentTopicPartition(t))
+		}
+		out.Members = append(out.Members, om)
+	}
+	return nil
+}
+
+// shareDescription returns this node's description of a share group. If another node must be asked
+// instead, it returns nil and sets out to that node's answer. See groupFromCoordinator.
+func shareDescription[G any](b *Broker, ctx context.Context, rc *RequestContext, id string, ask kmsg.Request, out *G, groups func(kmsg.Response) []G) (*share.Description, error) {
+	may := b.permit(rc, auth.Describe, auth.Group, id)
+	if !may.given {
+		return nil, kerr.GroupAuthorizationFailed
+	}
+	answer, err := groupFromCoordinator(b, ctx, rc, may, id, ask, groups)
+	if answer != nil {
+		*out = *answer
+	}
+	if err != nil && neverRequired(b, ctx, transport.ShareVersion) {
+		return &share.Description{}, group.ErrGroupNotFound
+	}
+	if answer != nil || err != nil {
+		return nil, err
+	}
+	d, err := wait(b, ctx, b.cfg.RequestTimeout, func(done func(share.Description, error)) { b.cfg.Groups.DescribeShare(id, done) })
+	return &d, err
+}

@@ -1,0 +1,162 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/quota"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/coord/group/streams"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+)
+
+// StreamsGroupHeartbeat (key 88), 0–1. KIP-1071.
+//
+// v0 a thread of Kafka Streams joins with its topology, leaves, and learns its tasks
+// v1 it learns the acceptable lag, and so can warm tasks up
+//
+// The coordinator's node creates missing internal topics in the member's name. While a node of an
+// older release belongs to the cluster, a join gets COORDINATOR_NOT_AVAILABLE.
+func init() {
+	serve(api{
+		key: 88, min: 0, max: 1, handle: handleStreamsGroupHeartbeat,
+		access: []need{{auth.Read, auth.Group}, {auth.Describe, auth.Topic}},
+		request: wire.Parse("s s 4 4 s s 4 ? { 4 [ s ( s ) ( s )" + topicInfos + "( s )" + topicInfos + "[ ( 2 ) ( 2 ) ( 2 ) ] ] }" +
+			taskLists + "s ? { s 2 } [ s s ] [ s 4 8 ] [ s 4 8 ] 1"),
+		answer: wire.Parse("4 2 s s 4 4 0-0 4 4 1+ 8 [ 1 s ]" + taskLists + "1+ 1 4 [ & { s 2 } [ s ( 4 ) ] [ s ( 4 ) ] ]"),
+	})
+}
+
+// Parts of the shapes of both APIs of streams groups.
+const (
+	topicInfos = " [ s 4 2 [ s s ] ] "
+	taskLists  = " [ s ( 4 ) ] [ s ( 4 ) ] [ s ( 4 ) ] "
+)
+
+func handleStreamsGroupHeartbeat(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	resp, err := streamsHeartbeat(b, ctx, rc, r.(*kmsg.StreamsGroupHeartbeatRequest))
+	if err != nil {
+		resp = kmsg.NewPtrStreamsGroupHeartbeatResponse()
+		resp.Status = []streams.Status{}
+		resp.ErrorCode, resp.ErrorMessage = b.groupRefusal(rc, err)
+	}
+	return reserveBuilt(b, ctx, rc, resp, builtBytes(resp))
+}
+
+// builtBytes estimates the memory of an answer with many kinds of lists, decoded and encoded.
+func builtBytes(resp kmsg.Response) int { return 4 * len(resp.AppendTo(nil)) }
+
+func streamsHeartbeat(b *Broker, ctx context.Context, rc *RequestContext, req *kmsg.StreamsGroupHeartbeatRequest) (*kmsg.StreamsGroupHeartbeatResponse, error) {
+	if req.Topology != nil && b.sees(rc, auth.Read, auth.Group, req.Group) { // memberRequest logs the decision.
+		if err := checkStreamsTopics(b, rc, streams.TopicsOf(req.Topology)); err != nil {
+			return nil, err
+		}
+		if err := requireVersion(b, ctx, transport.StreamsVersion, "streams groups"); err != nil {
+			return nil, err
+		}
+	}
+	proxied, err := b.memberRequest(ctx, rc, req.Group, b.cfg.RequestTimeout, req)
+	if resp, ok := proxied.(*kmsg.StreamsGroupHeartbeatResponse); ok || err != nil {
+		return resp, err
+	}
+	hb := streams.Heartbeat{StreamsGroupHeartbeatRequest: req, ClientID: clientID(rc), ClientHost: clientHost(rc)}
+	send := func(done func(streams.Answer, error)) { b.cfg.Groups.StreamsHeartbeat(hb, done) }
+	if rc.abandoned() { // Its client may have sent later ones on another connection.
+		return nil, group.ErrNotAvailable
+	}
+	a, err := wait(b, ctx, b.cfg.RequestTimeout, send)
+	if errors.Is(err, streams.ErrUnconfirmed) {
+		reading, cancel := clock.WithTimeout(ctx, b.cfg.Clock, presentWait)
+		defer cancel()
+		if _, err := b.cfg.Controller.Read(reading); err != nil || rc.abandoned() {
+			return nil, group.ErrNotAvailable
+		}
+		hb.Confirmed = true
+		a, err = wait(b, ctx, b.cfg.RequestTimeout, send)
+	}
+	if err == nil && len(a.Create) > 0 {
+		if err := createStreamsTopics(b, ctx, rc, a.Create); err != nil {
+			b.complain("the internal topics of a streams group were not created", "group", shortName(req.Group), "error", err)
+			i := slices.IndexFunc(a.Status, func(s streams.Status) bool { return s.StatusCode == streams.StatusMissingInternal })
+			a.Status[i].StatusDetail += fmt.Sprintf(" They were not created: %.500s", err)
+		} else {
+			a.HeartbeatIntervalMillis = min(a.HeartbeatIntervalMillis, afterCreationMillis)
+		}
+	}
+	if err == nil && len(a.Measure) > 0 {
+		b.cfg.Groups.StreamsMeasured(req.Group, req.MemberID, changelogEnds(b, ctx, a.Measure))
+	}
+	return &a.StreamsGroupHeartbeatResponse, err
+}
+
+// afterCreationMillis is the heartbeat interval of a member whose topics have just been created.
+const afterCreationMillis = 100
+
+// checkStreamsTopics checks the names of a topology's topics, and that the client may know of them.
+func checkStreamsTopics(b *Broker, rc *RequestContext, topics []string) error {
+	for _, name := range topics {
+		if metadata.IsInternal(name) || name == metadata.MetadataTopic || controller.CheckTopicName(name) != nil {
+			return fmt.Errorf("%w: the topic name %q is reserved or not valid", streams.ErrInvalidTopology, shortName(name))
+		}
+	}
+	return mayDescribeAll(b, rc, topics)
+}
+
+func mayDescribeAll(b *Broker, rc *RequestContext, topics []string) error {
+	if slices.ContainsFunc(topics, func(name string) bool { return !b.may(rc, auth.Describe, auth.Topic, name) }) {
+		return kerr.TopicAuthorizationFailed
+	}
+	return nil
+}
+
+// createStreamsTopics creates internal topics, if the client may create them all.
+func createStreamsTopics(b *Broker, ctx context.Context, rc *RequestContext, topics []kmsg.TopicInfo) (err error) {
+	if rc.FromPeer && rc.who != nil {
+		rc.policy = b.policy() // The client's node could not know which topics to check.
+	} else if rc.FromPeer && b.HidesTopics() {
+		return errors.New("the client's node does not enforce permissions yet")
+	}
+	var ask []controller.NewTopic
+	for _, t := range topics {
+		if !b.mayCreate(rc, t.Topic) {
+			return fmt.Errorf("the client lacks the permission Create on topic %s", t.Topic)
+		}
+		nt := controller.NewTopic{Name: t.Topic, Partitions: t.NumPartitions, ReplicationFactor: cmp.Or(t.ReplicationFactor, -1), Configs: map[string]string{}}
+		for _, c := range t.Configs {
+			nt.Configs[c.Key] = c.Value
+		}
+		ask = append(ask, nt)
+	}
+	limit := limitOf(b, rc, quota.MutationRate)
+	if limit.Rate > 0 && b.budgets.Wait(b.cfg.Clock.Now(), quota.MutationRate, limit) > 0 {
+		return errMutations
+	}
+	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.AutoCreateWait)
+	defer cancel()
+	var made []string
+	var index uint64
+	for _, r := range b.cfg.Controller.CreateTopics(ctx, ask, false) {
+		if r.Err == nil {
+			if limit.Rate > 0 { // The heartbeats are not throttled, or the member would lose its session.
+				b.budgets.Spend(b.cfg.Clock.Now(), quota.MutationRate, limit, float64(r.Partitions))
+			}
+			made, index = append(made, r.Name), max(index, r.Index)
+		} else if !errors.Is(r.Err, controller.ErrTopicExists) {
+			err = cmp.Or(err, r.Err)
+		}
+	}
+	b.changedTopics(rc, "topics were created", made)
+	b.awaitTopics(ctx, index, made)
+	return err
+}

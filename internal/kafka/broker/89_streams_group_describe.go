@@ -1,0 +1,103 @@
+package broker
+
+import (
+	"context"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/coord/group/streams"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+)
+
+// StreamsGroupDescribe (key 89), 0–1. KIP-1071.
+//
+// v1 the assignor; descriptions of topologies (KIP-1331), of which none is stored
+//
+// A group whose topology has a topic that the client may not describe is refused as a whole. A
+// group's statuses are in its error message, one on each line. Its error code is 0 then, so Kafka's
+// clients ignore them.
+func init() {
+	const node = " s 1 ( s ) s ( s ) ( s ) "
+	serve(api{
+		key: 89, min: 0, max: 1, handle: handleStreamsGroupDescribe,
+		access:  []need{{auth.Describe, auth.Group}, {auth.Describe, auth.Topic}},
+		request: wire.Parse("( s ) 1 1+ 1"),
+		answer: wire.Parse("4 [ 2 s s s 4 4 ? { 4 [ s ( s ) ( s )" + topicInfos + topicInfos + "] } " +
+			"[ s 4 s s s s 4 s ? { s 2 } [ s s ] [ s 4 8 ] [ s 4 8 ] & {" + taskLists + "} & {" + taskLists + "} 1 ] 4 " +
+			"1+ ? { [ s [" + node + "] ] [ & {" + node + "} & {" + node + "} ] } 1+ 1 1+ s ]"),
+	})
+}
+
+type describedStreams = kmsg.StreamsGroupDescribeResponseGroup
+
+func handleStreamsGroupDescribe(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	const notStored = 1
+	req := r.(*kmsg.StreamsGroupDescribeRequest)
+	ids := unique(req.Groups)
+	resp := &kmsg.StreamsGroupDescribeResponse{Groups: make([]describedStreams, len(ids))}
+	return resp, collect(b, ctx, rc, resp.Groups, func(i int, out *describedStreams) int64 {
+		d, err := describeStreamsGroup(b, ctx, rc, ids[i])
+		if err == nil && d.Topology != nil {
+			err = mayDescribeAll(b, rc, describedTopics(d.Topology))
+		}
+		if err != nil {
+			d = &describedStreams{}
+			d.ErrorCode, d.ErrorMessage = b.describeRefusal(rc, err)
+			if d.ErrorCode == kerr.TopicAuthorizationFailed.Code {
+				d.ErrorMessage = kmsg.StringPtr("The group has topics that the client may not describe.")
+			}
+		}
+		d.Group, d.AuthorizedOperations = ids[i], math.MinInt32
+		if req.IncludeAuthorizedOperations && d.ErrorCode == 0 {
+			d.AuthorizedOperations = b.operationBits(rc, groupOperations, auth.Group, ids[i])
+		}
+		if req.IncludeTopologyDescription && d.ErrorCode == 0 {
+			d.TopologyDescriptionStatus = notStored
+		}
+		*out = *d
+		return int64(builtBytes(&kmsg.StreamsGroupDescribeResponse{Groups: []describedStreams{*d}}))
+	})
+}
+
+func describeStreamsGroup(b *Broker, ctx context.Context, rc *RequestContext, id string) (*describedStreams, error) {
+	may := b.permit(rc, auth.Describe, auth.Group, id)
+	if !may.given {
+		return nil, kerr.GroupAuthorizationFailed
+	}
+	ask := &kmsg.StreamsGroupDescribeRequest{Version: rc.Version, Groups: []string{id}}
+	answer, err := groupFromCoordinator(b, ctx, rc, may, id, ask, func(r kmsg.Response) []describedStreams {
+		return r.(*kmsg.StreamsGroupDescribeResponse).Groups
+	})
+	if err != nil && neverRequired(b, ctx, transport.StreamsVersion) {
+		return nil, group.ErrGroupNotFound
+	}
+	if answer != nil || err != nil {
+		return answer, err
+	}
+	d, err := wait(b, ctx, b.cfg.RequestTimeout, func(done func(streams.Description, error)) { b.cfg.Groups.DescribeStreams(id, done) })
+	var lines []string
+	for _, s := range d.Statuses {
+		lines = append(lines, s.StatusDetail)
+	}
+	if lines != nil {
+		d.ErrorMessage = kmsg.StringPtr(strings.Join(lines, "\n"))
+	}
+	return &d.StreamsGroupDescribeResponseGroup, err
+}
+
+func describedTopics(t *kmsg.StreamsGroupDescribeResponseGroupTopology) (names []string) {
+	for _, s := range t.Subtopologies {
+		names = append(append(names, s.SourceTopics...), s.RepartitionSinkTopics...)
+		for _, internal := range slices.Concat(s.StateChangelogTopics, s.RepartitionSourceTopics) {
+			names = append(names, internal.Topic)
+		}
+	}
+	return names
+}

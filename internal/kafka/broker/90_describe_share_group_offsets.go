@@ -1,0 +1,114 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// DescribeShareGroupOffsets (key 90), 0–1. KIP-932.
+//
+// v1  the lag (KIP-1226)
+//
+// The coordinator asks the leaders of the partitions. Null topics stand for all in which the group
+// has state. Without state, also in an unknown group or topic, start and lag are -1. A partition
+// in which the group is at a limit has metadata.QueueLimitTag.
+func init() {
+	serve(api{
+		key: 90, min: 0, max: 1, handle: handleDescribeShareGroupOffsets,
+		access:  []need{{auth.Describe, auth.Group}, {auth.Describe, auth.Topic}},
+		request: wire.Parse("[ s [ s ( 4 ) ] ]"),
+		answer:  wire.Parse("4 [ s [ s u [ 4 8 4 1+ 8 2 s ] ] 2 s ]"),
+	})
+}
+
+type (
+	askedStarts     = kmsg.DescribeShareGroupOffsetsRequestGroupTopic
+	groupStarts     = kmsg.DescribeShareGroupOffsetsResponseGroup
+	topicStarts     = kmsg.DescribeShareGroupOffsetsResponseGroupTopic
+	partitionStarts = kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition
+)
+
+func handleDescribeShareGroupOffsets(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.DescribeShareGroupOffsetsRequest)
+	resp := &kmsg.DescribeShareGroupOffsetsResponse{Groups: make([]groupStarts, len(req.Groups))}
+	return resp, collect(b, ctx, rc, resp.Groups, func(i int, out *groupStarts) (size int64) {
+		g := req.Groups[i]
+		_, restore := withhold[askedStarts, topicStarts](b, rc, auth.Describe, &g.Topics, func(t *askedStarts) (string, bool) { return t.Topic, true })
+		out.GroupID = g.GroupID
+		if err := describeStarts(b, ctx, rc, g, out); err != nil {
+			out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+		}
+		if out.ErrorCode != 0 {
+			return 0
+		}
+		out.Topics = slices.DeleteFunc(out.Topics, func(t topicStarts) bool { return !b.sees(rc, auth.Describe, auth.Topic, t.Topic) })
+		restore(&out.Topics, func(t *askedStarts) topicStarts { return withoutStarts(t, kerr.TopicAuthorizationFailed) })
+		for _, t := range out.Topics {
+			size += int64(len(t.Topic) + itemBytes*(1+len(t.Partitions)))
+		}
+		return size
+	})
+}
+
+func withoutStarts(t *askedStarts, err error) topicStarts {
+	out, code, message := topicStarts{Topic: t.Topic}, codeOf(err), messageOf(err)
+	for _, p := range t.Partitions {
+		out.Partitions = append(out.Partitions, partitionStarts{Partition: p, StartOffset: -1, Lag: -1, ErrorCode: code, ErrorMessage: message})
+	}
+	return out
+}
+
+func describeStarts(b *Broker, ctx context.Context, rc *RequestContext, g kmsg.DescribeShareGroupOffsetsRequestGroup, out *groupStarts) error {
+	ask := &kmsg.DescribeShareGroupOffsetsRequest{Version: rc.Version, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{g}}
+	d, err := shareDescription(b, ctx, rc, g.GroupID, ask, out, func(r kmsg.Response) []groupStarts { return r.(*kmsg.DescribeShareGroupOffsetsResponse).Groups })
+	if d == nil || err != nil && !errors.Is(err, group.ErrGroupNotFound) && !errors.Is(err, group.ErrInvalidGroupID) {
+		return err
+	}
+	img, all, listed := b.cfg.Cluster.Image(), g.Topics == nil, map[[16]byte]bool{}
+	for _, t := range d.Topics {
+		if listed[t.ID] = !t.Deleting; all && !t.Deleting && img.TopicsByID.At(t.ID) != nil {
+			asked := askedStarts{Topic: t.Name}
+			for p := range t.Partitions {
+				asked.Partitions = append(asked.Partitions, p)
+			}
+			g.Topics = append(g.Topics, asked)
+		}
+	}
+	call := proxy.ShareCall{Group: g.GroupID}
+	var into []*partitionStarts
+	for _, asked := range g.Topics {
+		starts := withoutStarts(&asked, nil)
+		if t := img.Topics.At(asked.Topic); t != nil {
+			starts.TopicID = t.ID
+			for i, index := range asked.Partitions {
+				if p, k := findPartition(t, index); k == nil && listed[t.ID] {
+					call.Items, into = append(call.Items, proxy.ShareItem{RaftGroup: p.Group}), append(into, &starts.Partitions[i])
+				}
+			}
+		}
+		out.Topics = append(out.Topics, starts)
+	}
+	for i, r := range b.shares.askLeaders(ctx, &call) {
+		p := into[i]
+		p.StartOffset, p.Lag, p.LeaderEpoch = r.Start, r.Lag, r.Epoch
+		p.ErrorCode, p.ErrorMessage = b.refusal(rc, kerr.ErrorForCode(r.Code))
+		if limit := r.Limit.String(); limit != "" {
+			p.UnknownTags.Set(metadata.QueueLimitTag, []byte(limit))
+		}
+	}
+	if all {
+		slices.SortFunc(out.Topics, func(a, b topicStarts) int { return cmp.Compare(a.Topic, b.Topic) })
+	}
+	return nil
+}

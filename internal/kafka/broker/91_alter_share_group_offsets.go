@@ -1,0 +1,92 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+	"github.com/chronik-go/chronik/internal/partition/share"
+)
+
+// AlterShareGroupOffsets (key 91), 0. KIP-932.
+//
+// A share group without members begins anew at the given offsets. It forgets what it has accepted
+// there, and the delivery counts. A group that does not exist is created.
+func init() {
+	serve(api{
+		key: 91, min: 0, max: 0, handle: handleAlterShareGroupOffsets,
+		access:  []need{{auth.Read, auth.Group}, {auth.Read, auth.Topic}},
+		request: wire.Parse("s [ s [ 4 8 ] ]"),
+		answer:  wire.Parse("4 2 s [ s u [ 4 2 s ] ]"),
+	})
+}
+
+func handleAlterShareGroupOffsets(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.AlterShareGroupOffsetsRequest)
+	if rc.abandoned() {
+		return nil, errAbandoned
+	}
+	_, restore := withhold[kmsg.AlterShareGroupOffsetsRequestTopic, kmsg.AlterShareGroupOffsetsResponseTopic](b, rc, auth.Read, &req.Topics,
+		func(t *kmsg.AlterShareGroupOffsetsRequestTopic) (string, bool) { return t.Topic, true })
+	resp := kmsg.NewPtrAlterShareGroupOffsetsResponse()
+	proxied, err := b.shares.creatingRequest(ctx, rc, req.GroupID, req)
+	if proxied != nil {
+		resp = proxied.(*kmsg.AlterShareGroupOffsetsResponse)
+	} else if err == nil {
+		resp.Topics, err = alterStarts(b, ctx, rc, req)
+	}
+	if err != nil {
+		resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
+	}
+	if resp.ErrorCode == 0 {
+		restore(&resp.Topics, func(t *kmsg.AlterShareGroupOffsetsRequestTopic) kmsg.AlterShareGroupOffsetsResponseTopic {
+			return notAltered(t, kerr.TopicAuthorizationFailed)
+		})
+	}
+	return resp, nil
+}
+
+func notAltered(t *kmsg.AlterShareGroupOffsetsRequestTopic, k *kerr.Error) kmsg.AlterShareGroupOffsetsResponseTopic {
+	out := kmsg.AlterShareGroupOffsetsResponseTopic{Topic: t.Topic}
+	for _, p := range t.Partitions {
+		out.Partitions = append(out.Partitions, kmsg.AlterShareGroupOffsetsResponseTopicPartition{Partition: p.Partition, ErrorCode: k.Code, ErrorMessage: &k.Description})
+	}
+	return out
+}
+
+func alterStarts(b *Broker, ctx context.Context, rc *RequestContext, req *kmsg.AlterShareGroupOffsetsRequest) (topics []kmsg.AlterShareGroupOffsetsResponseTopic, _ error) {
+	img := b.cfg.Cluster.Image()
+	var changes []group.ShareChange
+	places := map[consumer.Partition]int{} // in changes; the last mention of a partition counts
+	into := map[*kmsg.AlterShareGroupOffsetsResponseTopicPartition]int{}
+	for _, asked := range req.Topics {
+		out := notAltered(&asked, kerr.UnknownTopicOrPartition)
+		if t := img.Topics.At(asked.Topic); t != nil {
+			out.TopicID = t.ID
+			for i, p := range asked.Partitions {
+				if _, k := findPartition(t, p.Partition); k == nil {
+					key := consumer.Partition{Topic: t.ID, Index: p.Partition}
+					if _, known := places[key]; !known {
+						places[key] = len(changes)
+						changes = append(changes, group.ShareChange{Partition: key, Kind: share.Reset})
+					}
+					changes[places[key]].Start, into[&out.Partitions[i]] = p.StartOffset, places[key]
+				}
+			}
+		}
+		topics = append(topics, out)
+	}
+	each, err := wait(b, ctx, b.cfg.RequestTimeout, func(done func([]error, error)) { b.cfg.Groups.AlterShareOffsets(req.GroupID, changes, done) })
+	if err != nil {
+		return nil, err
+	}
+	for p, i := range into {
+		p.ErrorCode, p.ErrorMessage = b.refusal(rc, each[i])
+	}
+	return topics, nil
+}

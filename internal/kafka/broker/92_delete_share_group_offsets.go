@@ -1,0 +1,74 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/coord/group/share"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// DeleteShareGroupOffsets (key 92), 0. KIP-932.
+//
+// A share group without members forgets topics. Its next subscription to one begins where
+// share.auto.offset.reset says.
+func init() {
+	serve(api{
+		key: 92, min: 0, max: 0, handle: handleDeleteShareGroupOffsets,
+		access:  []need{{auth.Delete, auth.Group}, {auth.Read, auth.Topic}},
+		request: wire.Parse("s [ s ]"),
+		answer:  wire.Parse("4 2 s [ s u 2 s ]"),
+	})
+}
+
+func handleDeleteShareGroupOffsets(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.DeleteShareGroupOffsetsRequest)
+	_, restore := withhold[kmsg.DeleteShareGroupOffsetsRequestTopic, kmsg.DeleteShareGroupOffsetsResponseTopic](b, rc, auth.Read, &req.Topics,
+		func(t *kmsg.DeleteShareGroupOffsetsRequestTopic) (string, bool) { return t.Topic, true })
+	resp, err := deleteStarts(b, ctx, rc, req)
+	if err != nil {
+		resp = kmsg.NewPtrDeleteShareGroupOffsetsResponse()
+		resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
+	}
+	if k := kerr.TopicAuthorizationFailed; resp.ErrorCode == 0 {
+		restore(&resp.Topics, func(t *kmsg.DeleteShareGroupOffsetsRequestTopic) kmsg.DeleteShareGroupOffsetsResponseTopic {
+			return kmsg.DeleteShareGroupOffsetsResponseTopic{Topic: t.Topic, ErrorCode: k.Code, ErrorMessage: &k.Description}
+		})
+	}
+	return resp, nil
+}
+
+func deleteStarts(b *Broker, ctx context.Context, rc *RequestContext, req *kmsg.DeleteShareGroupOffsetsRequest) (*kmsg.DeleteShareGroupOffsetsResponse, error) {
+	may := b.permit(rc, auth.Delete, auth.Group, req.GroupID)
+	if !may.given {
+		return nil, kerr.GroupAuthorizationFailed
+	}
+	proxied, err := b.fromCoordinator(ctx, rc, may, req.GroupID, b.cfg.RequestTimeout, req)
+	if resp, ok := proxied.(*kmsg.DeleteShareGroupOffsetsResponse); ok || err != nil {
+		return resp, err
+	}
+	names, ids := map[string]bool{}, map[string][16]byte{}
+	for _, t := range req.Topics {
+		names[t.Topic] = true
+	}
+	deleted, err := wait(b, ctx, b.cfg.RequestTimeout, func(done func([]share.Topic, error)) { b.cfg.Groups.DeleteShareOffsets(req.GroupID, names, done) })
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range deleted {
+		ids[t.Name] = t.ID
+	}
+	resp := kmsg.NewPtrDeleteShareGroupOffsetsResponse()
+	for _, t := range req.Topics {
+		id, ok := ids[t.Topic]
+		out := kmsg.DeleteShareGroupOffsetsResponseTopic{Topic: t.Topic, TopicID: id}
+		if !ok {
+			out.ErrorCode, out.ErrorMessage = b.refusal(rc, coded(kerr.UnknownTopicOrPartition, "the group has no offsets of this topic"))
+		}
+		resp.Topics = append(resp.Topics, out)
+	}
+	return resp, nil
+}

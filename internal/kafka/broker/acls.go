@@ -1,0 +1,91 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"maps"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// This file has the code that the APIs of ACLs and users share. ACLs can be described and changed
+// while they are enforced or on trial.
+
+// errNoAuthorizer refuses every ACL that should be created or deleted while ACLs are off.
+var errNoAuthorizer = coded(kerr.SecurityDisabled, "No Authorizer is configured.")
+
+// errUnknownACL closes the connection, as Kafka does.
+var errUnknownACL = errors.New("a request about ACLs has an element of the type 0, which means unknown")
+
+// knownACL says whether an ACL, or a filter for ACLs, has no element of Kafka's type "unknown",
+// which is 0. As in Kafka, it accepts all other numbers.
+func knownACL(resource, pattern, operation, permission int8) bool {
+	return resource != 0 && pattern != 0 && operation != 0 && permission != 0
+}
+
+// mayChangeACLs returns the error for a client that wants to change ACLs, or nil.
+func (b *Broker) mayChangeACLs(rc *RequestContext) error {
+	if rc.policy == nil {
+		return errNoAuthorizer
+	}
+	return b.mayCluster(rc, auth.Alter)
+}
+
+// refuseToGovern logs and returns a refusal for a rule that is no ACL.
+func (b *Broker) refuseToGovern(rc *RequestContext, op auth.Operation, rule string) error {
+	b.audit.Refused(auth.Attempt{Principal: rc.who.principal, Host: rc.who.host, Operation: op.String(), Resource: auth.Cluster.String(), Name: auth.ClusterName},
+		false, func() string { return rule })
+	return coded(kerr.ClusterAuthorizationFailed, rule)
+}
+
+// mayChangeUsers returns a function with the error for a change of a user's credentials, or nil. A
+// client that sets the password of a super user can log in as that user, so only super users may do
+// it. The configs that a node was started with can make a user a super user on that node only.
+func (b *Broker) mayChangeUsers(ctx context.Context, rc *RequestContext) func(user string) error {
+	if err := b.mayCluster(rc, auth.Alter); err != nil {
+		return func(string) error { return err }
+	}
+	p := rc.policy
+	if p == nil || p.Trial || p.Super[rc.who.principal] {
+		return func(string) error { return nil }
+	}
+	super := map[auth.Principal]bool{}
+	nodes, silent := b.configOfNodes(ctx, b.cfg.Cluster.Image(), config.SuperUsers)
+	for _, values := range nodes {
+		for _, list := range values {
+			maps.Copy(super, auth.ParseSuperUsers(list))
+		}
+	}
+	return func(user string) error {
+		if p.Super[auth.User(user)] || super[auth.User(user)] {
+			return superOnly{b.refuseToGovern(rc, auth.Alter, "Only a super user may change the credentials of a super user.")}
+		}
+		return silent
+	}
+}
+
+// changeSecurity makes a change of users or ACLs, and waits until all live nodes know it, for
+// configsVisible at most. From then on every request is decided by it, wherever the client is
+// connected.
+func (b *Broker) changeSecurity(ctx context.Context, change func(context.Context) []controller.SecurityResult) []controller.SecurityResult {
+	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
+	defer cancel()
+	results := change(ctx)
+	var index uint64
+	for _, r := range results {
+		if r.Err == nil {
+			index = max(index, r.Index)
+		}
+	}
+	if index > 0 {
+		ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, configsVisible)
+		defer cancel()
+		b.awaitImages(ctx, index)
+	}
+	return results
+}

@@ -1,0 +1,104 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+)
+
+// This file has the shared code of the APIs that change the cluster's metadata.
+
+// maxAdminWait bounds an admin request, even if the client allows more time.
+const maxAdminWait = 5 * time.Minute
+
+// adminContext bounds a request by four fifths of the client's timeout. The client gives up when
+// its timeout ends, and the answer must arrive before that. With a timeout of zero or less the
+// client does not want to wait for the result to show on all nodes, but the decision itself takes
+// time.
+func (b *Broker) adminContext(ctx context.Context, millis int32) (context.Context, context.CancelFunc) {
+	d := time.Duration(millis) * time.Millisecond * 4 / 5
+	if millis <= 0 {
+		d = b.cfg.RequestTimeout
+	}
+	return clock.WithTimeout(ctx, b.cfg.Clock, min(d, maxAdminWait))
+}
+
+// awaitTopics is AwaitTopics for an answer that comes in any case.
+func (b *Broker) awaitTopics(ctx context.Context, index uint64, topics []string) {
+	if ready, err := b.topicsReady(ctx, index, topics); err != nil {
+		b.log.Warn("topics were created, but not every leader or node was ready in time", "topics", len(topics), "ready", ready, "index", index, "error", err)
+	}
+}
+
+// AwaitTopics waits until the images of all live nodes have reached index and every partition of
+// the topics has a live leader. It does not wait for a topic that has been deleted. If ctx ends
+// first, the error says how far it was.
+func (b *Broker) AwaitTopics(ctx context.Context, index uint64, topics []string) error {
+	if ready, err := b.topicsReady(ctx, index, topics); err != nil {
+		return fmt.Errorf("%d of %d topics were ready on all nodes (metadata at %d): %w", ready, len(topics), index, err)
+	}
+	return nil
+}
+
+// topicsReady is AwaitTopics. It returns how many of the topics were ready when ctx ended.
+func (b *Broker) topicsReady(ctx context.Context, index uint64, topics []string) (ready int, err error) {
+	if len(topics) == 0 {
+		return 0, nil
+	}
+	// A partition that had a leader is not checked again. With thousands of topics every change
+	// would cost a check of all partitions.
+	topic, part := 0, 0
+	err = b.cfg.Cluster.Await(ctx, func() bool {
+		img := b.cfg.Cluster.Image()
+		if !b.imagesAt(img, index) {
+			return false
+		}
+		for ; topic < len(topics); topic, part = topic+1, 0 {
+			t := img.Topics.At(topics[topic])
+			for ; t != nil && part < len(t.Partitions); part++ {
+				leader, _ := b.cfg.Cluster.Leader(t.Partitions[part].Group)
+				if leader < 0 || !b.cfg.Cluster.Live(leader) {
+					return false
+				}
+			}
+		}
+		return true
+	})
+	return topic, err
+}
+
+// imagesAt says whether the images of this node and of all live nodes have reached index.
+func (b *Broker) imagesAt(img *metadata.Image, index uint64) bool {
+	if img.Index < index {
+		return false
+	}
+	for id := range img.Nodes {
+		if b.cfg.Cluster.Live(id) && b.cfg.Cluster.ImageIndex(id) < index {
+			return false
+		}
+	}
+	return true
+}
+
+// awaitImages waits until the images of all live nodes have reached index, or until ctx ends.
+func (b *Broker) awaitImages(ctx context.Context, index uint64) {
+	err := b.cfg.Cluster.Await(ctx, func() bool { return b.imagesAt(b.cfg.Cluster.Image(), index) })
+	if err != nil {
+		b.log.Warn("a metadata change has not reached every live node in time", "index", index, "error", err)
+	}
+}
+
+var errShortResult = errors.New("the controller did not answer for every item of the request")
+
+// resultAt returns the result of topic i, or its error.
+func resultAt(results []controller.TopicResult, i int) (controller.TopicResult, error) {
+	if i >= len(results) {
+		return controller.TopicResult{}, errShortResult
+	}
+	return results[i], results[i].Err
+}

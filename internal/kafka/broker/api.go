@@ -1,0 +1,95 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"iter"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// Handler answers one request on the connection's writer goroutine. It may wait, bounded by ctx and
+// by the request's own timeout. It returns nil, nil when the request gets no answer, and an error
+// only to close the connection.
+type Handler func(b *Broker, ctx context.Context, rc *RequestContext, req kmsg.Request) (kmsg.Response, error)
+
+// Starter is the first stage of an API whose requests must take effect in order. It runs on the
+// connection's reader goroutine, and may wait only for capacity. It returns the second stage.
+type Starter func(b *Broker, ctx context.Context, rc *RequestContext, req kmsg.Request) (finish func(ctx context.Context) (kmsg.Response, error), err error)
+
+// api is one of Kafka's APIs as this broker serves it. The file named by its key has all that is
+// particular to it, and calls serve.
+type api struct {
+	key int16
+	// min and max are the versions that are accepted; another version closes the connection, as in
+	// Kafka. They are never taken from kmsg, which knows versions that are not released and decodes
+	// some that Kafka has removed. Minimums matter to clients too: librdkafka 2.0.2 wants an exact
+	// overlap.
+	min, max int16
+	// advertiseFromZero says that ApiVersions names 0 as the minimum instead of min.
+	advertiseFromZero bool
+
+	// access has the permissions that the API asks for, free if it asks for none. An API without
+	// access is refused while ACLs are enforced. Further permissions are in the comment of the
+	// API's file.
+	access []need
+
+	// Either handle or start is set. An API with start that other nodes ask for has both.
+	handle Handler
+	start  Starter
+	// quick says that the answer waits for nothing, so that internal/kafka/server needs no other
+	// goroutine for it. nil means that it may wait.
+	quick func(rc *RequestContext, req kmsg.Request) bool
+
+	// request is the shape of the requests, which are checked before they are decoded.
+	request *wire.Shape
+	// answer is the shape of the answers. It is set if nodes ask each other for this API on behalf
+	// of clients.
+	answer *wire.Shape
+	// inFrame says that a decoded request refers to its frame instead of copying it. The frame's
+	// memory counts already.
+	inFrame bool
+}
+
+// keyLimit is above every key that is served.
+const keyLimit = 128
+
+// apis holds the APIs that are served, by key.
+var apis [keyLimit]*api
+
+// serve adds an API. It is called by the init function of the API's file.
+func serve(a api) {
+	if apis[a.key] != nil {
+		panic(fmt.Sprintf("broker: API %d is served twice", a.key))
+	}
+	apis[a.key] = &a
+}
+
+// served lists the APIs by ascending key.
+func served() iter.Seq[*api] {
+	return func(yield func(*api) bool) {
+		for _, a := range apis {
+			if a != nil && !yield(a) {
+				return
+			}
+		}
+	}
+}
+
+// lookupAPI returns the API that serves version of key, or nil.
+func lookupAPI(key, version int16) *api {
+	if key < 0 || key >= keyLimit {
+		return nil
+	}
+	a := apis[key]
+	if a == nil || version < a.min || version > a.max {
+		return nil
+	}
+	return a
+}
+
+// answeredHere is the quick of an API that this node answers by itself. Only in one-address mode
+// may it have to ask another node.
+func answeredHere(rc *RequestContext, _ kmsg.Request) bool { return !rc.Mode.OneAddress }

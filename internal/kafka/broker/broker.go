@@ -1,0 +1,288 @@
+package broker
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/defaults"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/capacity"
+	"github.com/chronik-go/chronik/internal/kafka/proxy"
+)
+
+// ListenerConfig says how the clients of one listener see the cluster.
+type ListenerConfig struct {
+	name string // set by Connect; empty stands for metadata.PlaintextListener
+	// OneAddress is for clients that reach the cluster through one load balancer or tunnel, at
+	// Host:Port (one_address.go).
+	OneAddress bool
+	Host       string
+	Port       int32 // 0 means the port that the listener is bound to
+}
+
+// Storage is what a Broker knows of the places that hold its node's records.
+type Storage struct {
+	// DataDir is described by DescribeLogDirs, which answers with an error if it is nil.
+	DataDir DataDir
+	// Trouble, which may be nil, says why this node's replica of a partition does not work.
+	Trouble func(*metadata.Partition) (cause metadata.Cause, detail string)
+	// Backups is nil for a node without a bucket. Otherwise DownloadWait returns
+	// remote.fetch.max.wait.ms.
+	Backups      Backups
+	DownloadWait func() time.Duration
+	// Links may be nil.
+	Links Links
+}
+
+// Config configures a Broker. Partitions, Controller, Cluster and Forwarder are required.
+type Config struct {
+	Partitions Partitions
+	Controller Controller
+	Cluster    Cluster
+	Forwarder  Forwarder
+	Clock      clock.Clock
+	Logger     *slog.Logger
+	// Audit logs refused requests and logins; by default it writes to Logger.
+	Audit *auth.Audit
+	// Tokens checks a token of OAUTHBEARER at a time, and returns whose it is and when it expires.
+	// Nil disables the mechanism.
+	Tokens func(ctx context.Context, token string, now time.Time) (user string, expires time.Time, err error)
+	// Registerer registers the metrics; nil disables that.
+	Registerer prometheus.Registerer
+	Storage
+	// Groups coordinates the consumer groups whose partitions of __consumer_offsets this node
+	// leads; nil disables consumer groups.
+	Groups *group.Coordinator
+	// OffsetsTopic says how to create __consumer_offsets.
+	OffsetsTopic InternalTopic
+	// Transactions coordinates the transactional ids whose partitions of __transaction_state this
+	// node leads; nil disables transactions.
+	Transactions *txn.Coordinator
+	// TransactionsTopic says how to create __transaction_state.
+	TransactionsTopic InternalTopic
+	// Quorum returns the local replica of the metadata group, nil while there is none.
+	Quorum func() Quorum
+	// Undecided lists the metadata changes in this node's log that it does not know to be
+	// committed. May be nil.
+	Undecided func() []string
+	// Directories has the nodes that wait with a new data directory. It may be nil.
+	Directories *controller.Directories
+	Elections
+	// Listeners has the listeners by the name that the server gives Connect. One that is missing
+	// has the zero ListenerConfig.
+	Listeners map[string]ListenerConfig
+
+	// RackAware lets a consumer that names its rack read from a replica in that rack (nearest.go).
+	RackAware bool
+	// AutoCreateTopics lets Metadata create topics that are named and do not exist.
+	AutoCreateTopics bool
+	// AutoCreateWait bounds how long Metadata waits for a new topic's leaders; default 2 s.
+	AutoCreateWait time.Duration
+	// ProduceTimeout bounds every Produce request, even if the client allows more time; default 60
+	// s.
+	ProduceTimeout time.Duration
+	// RequestTimeout bounds other requests that have no timeout of their own; default 30 s.
+	RequestTimeout time.Duration
+	// MaxFetchWait bounds a long poll; default 5 min.
+	MaxFetchWait time.Duration
+	// MaxFetchBytes bounds one Fetch response, even if the client asks for more; default 64 MiB.
+	MaxFetchBytes int
+	// FetchHeldBytes bounds the records of all Fetch responses that have been read from the log and
+	// not yet been sent. Near this limit fetches return few records at a time; at the limit they
+	// wait for some seconds. Default 256 MiB.
+	FetchHeldBytes int
+	// DecodedBytes bounds the memory of large requests from when they are decoded until they are
+	// answered. At this limit large requests wait, and their connections are closed if that takes
+	// too long. Default 64 MiB.
+	DecodedBytes int
+	// AnswerBytes bounds the memory of large answers other than Fetch responses until they are
+	// sent, in the same way. A quarter is for the requests of other nodes. Default 64 MiB.
+	AnswerBytes int
+	// MaxAnswerBytes bounds one such answer together with the data that it is built from. Default
+	// 256 MiB, and eight times AnswerBytes at most.
+	MaxAnswerBytes int
+	// FetchSessions bounds the number of fetch sessions (KIP-227); default 2000.
+	// FetchSessionPartitions bounds the number of partitions in all sessions together; default
+	// 500,000.
+	FetchSessions, FetchSessionPartitions int
+	// Confirm returns nil once this node's metadata has everything that was decided, on any node,
+	// before the call. nil says that it always has.
+	Confirm func(ctx context.Context) error
+	// RequireVersion is that of the controller. nil says that all nodes run this release.
+	RequireVersion func(ctx context.Context, version uint32) error
+	// PermissionAge bounds how old the metadata may be by which requests are allowed; default 30 s
+	// (current.go).
+	PermissionAge time.Duration
+	// LeaderChangeAge is how long after a leader change this node forwards misdirected requests,
+	// before it tells clients the new leader; default 5 s.
+	LeaderChangeAge time.Duration
+	// LeaderWait is how long produced batches wait for the next leader of their partition; default
+	// 3 s.
+	LeaderWait time.Duration
+	// ProduceBytes bounds the bytes of batches in flight from this node's clients to one partition,
+	// ForwardBytes those in flight to another node. At these limits the connections of clients are
+	// not read. Defaults 16 and 48 MiB.
+	ProduceBytes, ForwardBytes int
+}
+
+// RequestContext is a handler's information about a request besides its body.
+type RequestContext struct {
+	Key, Version int16
+	ClientID     *string
+	// Listener is the name of the listener, and Mode its configuration.
+	Listener string
+	Mode     ListenerConfig
+	Remote   net.Addr
+	Local    net.Addr
+	// FromPeer says that another node asks on behalf of a client. This node must answer without
+	// asking a third one.
+	FromPeer bool
+	peer     int32 // that node
+	// Received is when the last byte of the request arrived.
+	Received time.Time
+	// who identifies the requesting client, and policy holds the permissions. They are nil if
+	// another node asks, and policy is nil while ACLs are off.
+	who    *caller
+	policy *auth.Policy
+
+	clientHost string // the client's address as the asking node gave it; empty if the client is connected to this node
+	conn       *conn  // the client's connection to this node; nil if another node asks
+	held       int64  // bytes of answerMemory that the answer holds
+
+	memory int64         // the bytes that the request holds, with its frame
+	timed  bool          // the client has a quota for the time of its requests
+	busy   time.Duration // the request's processor time, if timed
+	wait   time.Duration // how long the client must wait, because it has used up a quota
+
+	unanswered bool // the connection ends without an answer (leaveUnanswered)
+}
+
+// Broker answers Kafka requests. It is safe for concurrent use by many connections.
+type Broker struct {
+	cfg     Config
+	log     *slog.Logger
+	metrics *metrics
+
+	draining    drainState
+	sessions    *sessionCache
+	producerIDs producerIDs
+	complaints  complaints
+	missing     missingLeaders
+	refusals    refusals
+	inForce     atomic.Pointer[inForce]
+	fromImage
+	shares  *Shares
+	audit   *auth.Audit
+	budgets budgets // of clients with quotas
+	current *recency
+	// passwordChecks has a turn for each password that may be checked at a time.
+	passwordChecks chan struct{}
+
+	// Forwarding to other nodes.
+	connIDs       atomic.Uint64 // starts at a random number, so that other nodes can tell this process from the one before it
+	incarnations  proxy.Incarnations
+	leaderChanges proxy.LeaderChanges // while one is recent, requests are forwarded to the new leader
+	leaderless    proxy.LeaderChanges // while one is recent, produced batches wait for the partition's next leader
+	proxied       proxiedRequests
+	forwarded     *proxy.Receiver
+	txnCalls      *transactionCalls
+
+	// Limits of the bytes that requests hold.
+	inFlight  *capacity.Adaptive // produced batches, by Raft group
+	streams   *capacity.Adaptive // those of them that are forwarded, by node
+	fetchHeld *capacity.Limit    // buffers under Fetch responses
+	decoded   *capacity.Limit    // large requests
+	answerLimits
+}
+
+// fromImage has values that are computed once for each image.
+type fromImage struct {
+	front      perImage[int32]    // see frontNode
+	topicNames perImage[[]string] // see sortedTopics
+}
+
+// New checks cfg, sets defaults and registers metrics.
+func New(cfg Config) (*Broker, error) {
+	if cfg.Partitions == nil || cfg.Controller == nil || cfg.Cluster == nil || cfg.Forwarder == nil {
+		return nil, errors.New("broker: Partitions, Controller, Cluster and Forwarder are required")
+	}
+	setDefaults(&cfg)
+	m, err := newMetrics(cfg.Registerer)
+	if err != nil {
+		return nil, err
+	}
+	b := &Broker{
+		cfg: cfg, log: cfg.Logger, metrics: m,
+		draining:    drainState{ch: make(chan struct{})},
+		sessions:    newSessionCache(cfg.Clock, cfg.FetchSessions, cfg.FetchSessionPartitions, m),
+		producerIDs: newProducerIDs(),
+		audit:       cfg.Audit, passwordChecks: newPasswordChecks(), current: newRecency(cfg.Clock),
+
+		leaderChanges: proxy.LeaderChanges{Clock: cfg.Clock, Age: cfg.LeaderChangeAge},
+		leaderless:    proxy.LeaderChanges{Clock: cfg.Clock, Age: cfg.LeaderWait, Lapse: failuresLapse},
+		forwarded:     proxy.NewReceiver(cfg.Clock),
+		txnCalls:      newTransactionCalls(cfg.Clock),
+
+		inFlight:  capacity.NewAdaptive(cfg.Clock, startBytes, leastBytes, int64(cfg.ProduceBytes)),
+		streams:   capacity.NewAdaptive(cfg.Clock, int64(cfg.ForwardBytes), int64(cfg.ForwardBytes), int64(cfg.ForwardBytes)),
+		fetchHeld: capacity.NewLimit(cfg.Clock, int64(cfg.FetchHeldBytes)),
+		decoded:   capacity.NewLimit(cfg.Clock, int64(cfg.DecodedBytes)),
+		answerLimits: answerLimits{
+			answers:   capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes-cfg.AnswerBytes/4)),
+			lists:     capacity.NewLimit(cfg.Clock, maxLists),
+			matches:   capacity.NewLimit(cfg.Clock, maxMatches),
+			elections: capacity.NewLimit(cfg.Clock, maxElections),
+			built:     capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes/4)),
+		},
+		proxied: proxiedRequests{answers: capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes/4))},
+	}
+	b.shares = newShares(b)
+	var seed [8]byte
+	if _, err := rand.Read(seed[:]); err != nil {
+		return nil, fmt.Errorf("broker: %w", err)
+	}
+	b.connIDs.Store(binary.BigEndian.Uint64(seed[:]))
+	return b, nil
+}
+
+func setDefaults(cfg *Config) {
+	if cfg.Clock == nil {
+		cfg.Clock = clock.System{}
+	}
+	if cfg.Logger == nil {
+		cfg.Logger = slog.Default()
+	}
+	if cfg.Audit == nil {
+		cfg.Audit = auth.NewAudit(cfg.Logger, cfg.Clock)
+	}
+	defaults.Set(&cfg.AutoCreateWait, 2*time.Second)
+	defaults.Set(&cfg.ProduceTimeout, time.Minute)
+	defaults.Set(&cfg.RequestTimeout, 30*time.Second)
+	defaults.Set(&cfg.MaxFetchWait, 5*time.Minute)
+	defaults.Set(&cfg.MaxFetchBytes, 64<<20)
+	defaults.Set(&cfg.FetchHeldBytes, 256<<20)
+	defaults.Set(&cfg.DecodedBytes, 64<<20)
+	defaults.Set(&cfg.AnswerBytes, 64<<20)
+	defaults.Set(&cfg.MaxAnswerBytes, min(256<<20, 8*cfg.AnswerBytes))
+	defaults.Set(&cfg.PermissionAge, 30*time.Second)
+	defaults.Set(&cfg.FetchSessions, 2000)
+	defaults.Set(&cfg.FetchSessionPartitions, 500_000)
+	defaults.Set(&cfg.LeaderChangeAge, 5*time.Second)
+	defaults.Set(&cfg.LeaderWait, 3*time.Second)
+	defaults.Set(&cfg.ProduceBytes, 16<<20)
+	defaults.Set(&cfg.ForwardBytes, 48<<20)
+}

@@ -1,0 +1,274 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// This file has the shared code of the APIs that describe or change configs of topics, brokers and
+// groups.
+
+// staticConfigs is implemented by a Cluster that knows the configs this node was started with, by
+// their names in Kafka (config.Node.Static). With another Cluster no config has SourceStatic.
+type staticConfigs interface{ StaticConfigs() map[string]string }
+
+// configLayers returns the broker configs that apply on this node where a topic or a group has no
+// config of its own.
+func (b *Broker) configLayers(img *metadata.Image) config.Layers {
+	l := config.Layers{Broker: img.BrokerConfigs[b.cfg.Cluster.NodeID()], Cluster: img.BrokerConfigs[-1]}
+	if s, ok := b.cfg.Cluster.(staticConfigs); ok {
+		l.Static = s.StaticConfigs()
+	}
+	return l
+}
+
+// configError gives an error of package config its code in Kafka: 42 if the request is not valid,
+// 40 if a name or value is not.
+func configError(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, config.ErrNullValue), errors.Is(err, config.ErrReadOnly):
+		return coded(kerr.InvalidRequest, err.Error())
+	default:
+		return coded(kerr.InvalidConfig, err.Error())
+	}
+}
+
+// entryValue returns the value to show to clients, nil for null and for secrets.
+func entryValue(e config.Entry) *string {
+	if e.Null || e.Def.Secret {
+		return nil
+	}
+	v := e.Value
+	return &v
+}
+
+var errGroupWithoutName = coded(kerr.InvalidRequest, "The group's name must not be empty.")
+
+func unsupportedResource(t kmsg.ConfigResourceType) error {
+	return coded(kerr.InvalidRequest, fmt.Sprintf("Configs of resource type %d (%s) are not supported: only topics, brokers and groups have configs", int8(t), t))
+}
+
+// alteration has the changes to one resource. replace says that its other configs return to their
+// defaults, as in AlterConfigs.
+type alteration struct {
+	kind    kmsg.ConfigResourceType
+	name    string
+	edits   []config.Op
+	replace bool
+	// keepOnly is controller.ConfigChange.KeepOnly.
+	keepOnly []string
+}
+
+// alterConfigs makes the changes, and returns an error or nil for each. Then it waits until all
+// live nodes know them, for configsVisible at most.
+func (b *Broker) alterConfigs(ctx context.Context, rc *RequestContext, changes []alteration, validateOnly bool) []error {
+	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
+	defer cancel()
+	type resource struct {
+		kind kmsg.ConfigResourceType
+		name string
+	}
+	img := b.cfg.Cluster.Image()
+	changes = slices.Clone(changes)
+	count := make(map[resource]int, len(changes))
+	for i := range changes {
+		a := &changes[i]
+		// A drain is for a node, whose id may have been removed, and not for the one broker.
+		drains := !a.replace && slices.ContainsFunc(a.edits, func(e config.Op) bool { return e.Name == config.Drain })
+		if a.kind == kmsg.ConfigResourceTypeBroker && !drains {
+			a.name = b.nodeNamed(rc, img, a.name)
+		}
+		count[resource{a.kind, a.name}]++
+	}
+	errs := make([]error, len(changes))
+	var ask []controller.ConfigChange
+	var at []int // the index in changes of each change in ask
+	for i, a := range changes {
+		if count[resource{a.kind, a.name}] > 1 {
+			errs[i] = coded(kerr.InvalidRequest, "Each resource must appear at most once.")
+			continue
+		}
+		if errs[i] = b.mayConfigs(rc, auth.AlterConfigs, a.kind, a.name); errs[i] != nil {
+			continue
+		}
+		if errs[i] = b.checkAlteration(img, a); errs[i] != nil {
+			continue
+		}
+		if a, errs[i] = b.keepingAccessConfigs(ctx, a); errs[i] != nil {
+			continue
+		}
+		changes[i] = a
+		if errs[i] = b.checkLockOut(rc, img, a); errs[i] != nil {
+			continue
+		}
+		if errs[i] = b.checkStrangers(ctx, img, a); errs[i] != nil {
+			continue
+		}
+		director, err := checkDirector(b, ctx, rc, img, a)
+		if err != nil {
+			errs[i] = err
+			continue
+		}
+		if enforced(rc.policy) && !rc.policy.Super[rc.who.principal] {
+			a = a.withoutAccessConfigs()
+		}
+		ask = append(ask, controller.ConfigChange{
+			Resource: controller.Resource{Type: controller.ResourceType(a.kind), Name: a.name}, Ops: a.edits, Replace: a.replace, KeepOnly: a.keepOnly,
+			Director: director,
+		})
+		at = append(at, i)
+	}
+	if len(ask) == 0 {
+		return errs
+	}
+	results := b.cfg.Controller.AlterConfigs(ctx, ask, validateOnly)
+	var index uint64
+	log := changeLog{b: b, rc: rc}
+	defer log.end()
+	warned := caveats{}
+	for i, slot := range at {
+		if i >= len(results) {
+			errs[slot] = errShortResult
+			continue
+		}
+		if errs[slot] = results[i].Err; errs[slot] == nil {
+			index = max(index, results[i].Index)
+			if !validateOnly {
+				b.warnInert(changes[slot])
+				before := currentConfigs(img, changes[slot])
+				if after, err := b.altered(img, changes[slot]); err == nil {
+					log.configs(changes[slot], before, after)
+					warned.of(b.log, changes[slot].name, before, after)
+				}
+			}
+		}
+	}
+	if !validateOnly && index > 0 {
+		ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, configsVisible)
+		defer cancel()
+		b.awaitImages(ctx, index)
+	}
+	return errs
+}
+
+// warnInert warns about configs of a broker that were set and have no effect.
+func (b *Broker) warnInert(a alteration) {
+	for _, e := range a.edits {
+		if d, ok := config.Brokers.Lookup(e.Name); ok && d.Inert && e.Value != nil && a.kind == kmsg.ConfigResourceTypeBroker {
+			b.log.Warn("a Kafka config that is set has no effect", "name", e.Name, "why", d.Doc)
+		}
+	}
+}
+
+// caveats are the warnings about values of configs that one request has logged.
+type caveats map[string]bool
+
+// of warns about the new values of a topic or a broker that are not obeyed as they are.
+func (warned caveats) of(log *slog.Logger, resource string, before, after map[string]string) {
+	for _, name := range slices.Sorted(maps.Keys(after)) {
+		caveat := cmp.Or(config.Topics.Caveat(name, after[name]), config.Brokers.Caveat(name, after[name]))
+		if caveat != "" && after[name] != before[name] && !warned[caveat] {
+			warned[caveat] = true
+			log.Warn("a config is not used as it was set", "resource", resource, "why", caveat)
+		}
+	}
+}
+
+// checkAlteration refuses changes that are not valid, with Kafka's errors. This node's image may be
+// older than the controller's, and lack a topic that is new. So the controller checks everything
+// again.
+func (b *Broker) checkAlteration(img *metadata.Image, a alteration) error {
+	_, err := b.altered(img, a)
+	return err
+}
+
+// altered returns the configs that a resource has after a change.
+func (b *Broker) altered(img *metadata.Image, a alteration) (set map[string]string, err error) {
+	layers := b.configLayers(img)
+	switch a.kind {
+	case kmsg.ConfigResourceTypeTopic:
+		if a.name == "" {
+			return nil, coded(kerr.InvalidRequest, "The topic's name must not be empty.")
+		}
+		if a.name == metadata.MetadataTopic {
+			return nil, coded(kerr.UnknownTopicOrPartition, "")
+		}
+		set, err = config.AlterTopic(a.base(currentConfigs(img, a)), a.edits, layers)
+		metadata.KeepCompacted(a.name, set)
+		if err == nil {
+			return set, keepMirrored(img.Topics.At(a.name), set)
+		}
+	case kmsg.ConfigResourceTypeBroker:
+		if a.name != "" {
+			id, e := strconv.ParseInt(a.name, 10, 32)
+			if e != nil || id < 0 {
+				return nil, coded(kerr.InvalidRequest, fmt.Sprintf("Broker id must be an integer, but it is: %.64q", a.name))
+			}
+			if img.Nodes[int32(id)] == nil {
+				return nil, coded(kerr.InvalidRequest, fmt.Sprintf("There is no broker %d in the cluster", id))
+			}
+		}
+		layers.Broker = nil // A change of a list must not start from this node's own value.
+		set, err = config.AlterBroker(a.base(currentConfigs(img, a)), a.edits, layers)
+		if errors.Is(err, config.ErrInvalidValue) {
+			return nil, coded(kerr.InvalidRequest, err.Error()) // Kafka's code for a broker; a topic's is INVALID_CONFIG
+		}
+	case kmsg.ConfigResourceTypeGroupConfig:
+		if a.name == "" {
+			return nil, errGroupWithoutName
+		}
+		set, err = config.AlterGroup(a.base(currentConfigs(img, a)), a.edits, layers)
+	default:
+		return nil, unsupportedResource(a.kind)
+	}
+	return set, configError(err)
+}
+
+// base returns the configs that the edits change, given those that are set now.
+func (a alteration) base(now map[string]string) map[string]string {
+	if a.replace {
+		return nil
+	}
+	return now
+}
+
+// currentConfigs returns the configs that are set on a resource in the image, nil if there are
+// none.
+func currentConfigs(img *metadata.Image, a alteration) map[string]string {
+	if a.kind == kmsg.ConfigResourceTypeTopic {
+		if t := img.Topics.At(a.name); t != nil {
+			return t.Configs
+		}
+		return nil
+	}
+	if a.kind == kmsg.ConfigResourceTypeGroupConfig {
+		return img.GroupConfigs.At(a.name)
+	}
+	id := int64(-1)
+	if a.name != "" {
+		id, _ = strconv.ParseInt(a.name, 10, 32) // checkAlteration has checked it
+	}
+	return img.BrokerConfigs[int32(id)]
+}
+
+// configsVisible bounds the wait until all live nodes know a change that has been made. The request
+// does not say how long its client waits.
+const configsVisible = 5 * time.Second

@@ -1,0 +1,425 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/quota"
+	"github.com/chronik-go/chronik/internal/kafka/payload"
+	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// errRequest matches every error about a request that can't be understood. Its connection is
+// closed, as in Kafka.
+var errRequest = errors.New("bad request")
+
+// conn is the broker's state of one connection.
+type conn struct {
+	auth.Connection
+	b    *Broker
+	id   uint64
+	mode ListenerConfig
+
+	// Used by the goroutine that begins requests.
+	who *caller
+	// The rest is set if the client has logged in: by which mechanism, since when, and when it has
+	// to do so again, zero for never.
+	user, mechanism string
+	since, expires  time.Time
+	again           *loginState // nil unless the client is logging in again
+	refused         error       // why the client, which has been answered, may make no further request
+
+	unheard  unheard // of produced batches without a route
+	produced bool    // a Produce request was begun, so further ones wait for a quota in hold
+
+	routes proxy.Routes // of produced batches
+	pause  pause        // because of quotas
+	isNew  quota.Limit  // the quota for new connections from the client's address; zero once this connection is counted
+}
+
+// The function types that server.Login, server.Begin and server.Finish describe.
+type (
+	loginFunc  = func(ctx context.Context, frame []byte) (answer []byte, in bool, err error)
+	beginFunc  = func(ctx context.Context, key, version int16, rest []byte) (finish finishFunc, quick bool, err error)
+	finishFunc = func(ctx context.Context) (parts []payload.Part, release func(), err error)
+)
+
+// Connect starts a connection; it implements server.Handler. begin is called on one goroutine. The
+// functions that it returns are called in the same order, on that goroutine or on another.
+//
+// login is not nil on a SASL listener: it takes the client's frames until the client has logged in.
+// hold is called before each frame is read, and waits while the client has used up a quota.
+func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFunc, hold func(context.Context), closed func()) {
+	c := &conn{
+		Connection: client, b: b, id: b.connIDs.Add(1), mode: b.listenerMode(client.Listener),
+		routes: proxy.Routes{Clock: b.cfg.Clock, Incarnations: &b.incarnations},
+	}
+	if a, ok := client.Local.(*net.TCPAddr); ok && c.mode.OneAddress && c.mode.Port == 0 {
+		c.mode.Port = int32(a.Port)
+	}
+	c.who = newCaller(auth.Anonymous, c.host())
+	if client.User != "" {
+		c.user, c.who = client.User, newCaller(auth.User(client.User), c.host())
+		c.who.user, c.who.account = client.User, b.cfg.Cluster.Image().Users.Account(client.User)
+	}
+	if client.Certificate != "" {
+		c.who.principal = auth.User(client.Certificate)
+		if client.Listener != ConsoleListener && client.Listener != olderListener { // there each request connects, and the admin address logs the visitors
+			b.audit.LoggedIn(c.attempt(), "certificate")
+		}
+	}
+	if client.Protocol.SASL() {
+		login = (&loginState{c: c}).take
+	}
+	c.isNew = b.cfg.Cluster.Image().Quotas.ForIP(c.who.host)
+	return login, c.begin, c.hold, func() { b.shares.disconnected(c) }
+}
+
+// host returns the client's IP address.
+func (c *conn) host() string {
+	if c.Remote == nil {
+		return ""
+	}
+	host, _, err := net.SplitHostPort(c.Remote.String())
+	if err != nil {
+		return c.Remote.String()
+	}
+	return host
+}
+
+// begin is stage one of a request.
+func (c *conn) begin(ctx context.Context, key, version int16, rest []byte) (finish finishFunc, quick bool, err error) {
+	a := lookupAPI(key, version)
+	if a == nil {
+		if key == int16(kmsg.ApiVersions) {
+			// The rest of the header is of an unknown version, and is not read (KIP-511).
+			return func(context.Context) ([]payload.Part, func(), error) {
+				parts, release := encode(unsupportedApiVersions())
+				return parts, release, nil
+			}, true, nil
+		}
+		return nil, false, notServed(key, version, rest)
+	}
+	if c.user != "" || enforced(c.b.policy()) {
+		if err := c.b.awaitCurrent(ctx); err != nil {
+			return nil, false, err
+		}
+	}
+	if err := c.checkSession(ctx, key); err != nil {
+		return nil, false, err
+	}
+	policy := c.b.policy()
+	if err := a.checkAccess(policy); err != nil {
+		return nil, false, err
+	}
+	r, err := walkRequest(key, version, rest)
+	if err != nil {
+		c.b.metrics.malformed(key)
+		return nil, false, err
+	}
+	// The memory of a request that is large once decoded is held until the request is answered.
+	// While there is none left, this connection is not read.
+	if r.size > 0 && !c.b.decoded.Acquire(ctx, r.size, memoryTimeout, nil) {
+		c.b.metrics.starved(key)
+		return nil, false, fmt.Errorf("%s: %w", r.name(), errBusy)
+	}
+	call := &call{
+		rc: RequestContext{
+			Key: key, Version: version, ClientID: r.clientID, Listener: c.Listener, Mode: c.mode,
+			Local: c.Local, Remote: c.Remote, Received: c.b.cfg.Clock.Now(), conn: c, who: c.who, policy: policy,
+			memory: int64(len(rest)) + r.size,
+		},
+		req: r.req, handle: a.handle, size: r.size,
+	}
+	call.rc.timed = call.rc.limit(quota.RequestTime).Rate > 0
+	if err := call.begin(ctx, a, &r); err != nil {
+		c.b.decoded.Release(r.size)
+		return nil, false, err
+	}
+	call.rc.work(call.rc.Received)
+	call.quick = a.quick != nil && a.quick(&call.rc, r.req)
+	return call.finish, call.quick, nil
+}
+
+// notServed returns the error for an API, or a version of one, that this server does not have. rest
+// follows the request's version.
+func notServed(key, version int16, rest []byte) error {
+	client := ""
+	if id, _, err := wire.ClientID(rest, false); err == nil && id != nil {
+		client = shortName(*id)
+	}
+	if key < 0 || key >= keyLimit || apis[key] == nil {
+		return fmt.Errorf("%w: client %q asks for %s (API key %d), which this server does not have", errRequest, client, apiName(key), key)
+	}
+	a, remedy := apis[key], "update the client's library"
+	if version > a.max {
+		remedy = "let the client ask the server for its versions, or set the version of its broker to 4.4"
+	}
+	return fmt.Errorf("%w: client %q asks for version %d of %s (API key %d), and this server has versions %d to %d: %s", errRequest, client, version, apiName(key), key, a.min, a.max, remedy)
+}
+
+// call is one request, from its first stage to its answer.
+type call struct {
+	rc     RequestContext
+	req    kmsg.Request
+	handle Handler                                      // not used if the API has a Starter
+	second func(context.Context) (kmsg.Response, error) // the Starter's second stage
+	size   int64                                        // bytes held of Broker.decoded
+	quick  bool                                         // the second stage waits for nothing
+}
+
+// begin decodes a request, and runs its first stage if it has one.
+func (c *call) begin(ctx context.Context, a *api, r *walked) (err error) {
+	b := c.rc.conn.b
+	if err := r.decode(); err != nil {
+		b.metrics.malformed(c.rc.Key)
+		return err
+	}
+	if a.start != nil {
+		c.second, err = a.start(b, ctx, &c.rc, c.req)
+	}
+	return err
+}
+
+// finish is stage two.
+func (c *call) finish(ctx context.Context) ([]payload.Part, func(), error) {
+	b, rc := c.rc.conn.b, &c.rc
+	if c.size > 0 {
+		defer b.decoded.Release(c.size)
+	}
+	var resp kmsg.Response
+	var err error
+	began := rc.begin()
+	if c.second != nil {
+		resp, err = c.second(ctx)
+	} else if err = c.renewPolicy(ctx); err == nil {
+		if apis[rc.Key].administers() && rc.abandoned() {
+			err = errAbandoned
+		} else {
+			resp, err = c.handle(b, ctx, rc, c.req)
+		}
+	}
+	if err == nil && rc.unanswered {
+		err = errStopping
+	}
+	b.metrics.request(rc.Key, b.cfg.Clock.Now().Sub(rc.Received), err)
+	if c.quick {
+		rc.work(began)
+	}
+	rc.spendTime()
+	if err != nil || resp == nil {
+		b.releaseAbove(rc, 0)
+		return nil, nil, err
+	}
+	resp.SetVersion(rc.Version)
+	if t, ok := resp.(kmsg.SetThrottleResponse); ok && rc.wait > 0 {
+		t.SetThrottle(int32(min((rc.wait+time.Millisecond-1)/time.Millisecond, math.MaxInt32)))
+	}
+	parts, release := encode(resp)
+	if h, ok := resp.(*heldResponse); ok {
+		free := h.free
+		return parts, func() { release(); free() }, nil
+	}
+	if rc.held == 0 {
+		return parts, release, nil
+	}
+	// An estimate of the answer was reserved, decoded and encoded. Only the encoded one is left.
+	b.releaseAbove(rc, int64(bytesOf(parts)))
+	return parts, func() { release(); b.releaseAbove(rc, 0) }, nil
+}
+
+// errAbandoned ends a connection without an answer, and without a line in the log.
+var errAbandoned = fmt.Errorf("the client has given up its request: %w", net.ErrClosed)
+
+// abandoned says whether the client has closed the connection. The client may have gone on through
+// another node while this one stood still. Its old request would then undo newer ones. A request's
+// context does not end before the connection's reader finds the end of the stream.
+func (rc *RequestContext) abandoned() bool {
+	return rc.conn != nil && rc.conn.Socket != nil && rc.conn.Socket.ClosedByClient()
+}
+
+// administers says whether the API creates, alters or deletes something.
+func (a *api) administers() bool {
+	return slices.ContainsFunc(a.access, func(n need) bool {
+		return n.op == auth.Create || n.op == auth.Alter || n.op == auth.AlterConfigs || n.op == auth.Delete
+	})
+}
+
+// renewPolicy gives a request the present policy before its handler runs. The request may have
+// waited behind earlier ones for any time. An error closes the connection, as in stage one.
+func (c *call) renewPolicy(ctx context.Context) error {
+	b, rc := c.rc.conn.b, &c.rc
+	if rc.who.user != "" || enforced(b.policy()) {
+		if err := b.awaitCurrent(ctx); err != nil {
+			return err
+		}
+	}
+	if b.loggedOut(rc) {
+		return fmt.Errorf("%w: the user %q was deleted", errLogin, rc.who.user)
+	}
+	rc.policy = b.policy()
+	return nil
+}
+
+func bytesOf(parts []payload.Part) (n int) {
+	for i := range parts {
+		n += parts[i].Len()
+	}
+	return n
+}
+
+// walked is a request that has been checked and not been decoded.
+type walked struct {
+	req      kmsg.Request
+	clientID *string
+	body     []byte
+	// size is the memory that the decoded request will take beside its frame, 0 if that is too
+	// little to count.
+	size int64
+}
+
+const (
+	// elementBytes is the approximate size of an element of an array once it is decoded.
+	elementBytes = 200
+	// decodedMin is the size from which requests and answers count. Smaller ones are bounded by the
+	// number of requests in flight.
+	decodedMin = 64 << 10
+)
+
+// errBusy refuses a large request that has waited for memory too long.
+var errBusy error = busyError{}
+
+type busyError struct{}
+
+func (busyError) Error() string {
+	return "other large requests hold the memory that this one needs: try again later, or with a smaller one"
+}
+
+// Overloaded tells internal/kafka/server that the request itself was valid.
+func (busyError) Overloaded() bool { return true }
+
+// walkRequest reads the rest of the header and checks the body. The API must be served in this
+// version.
+func walkRequest(key, version int16, rest []byte) (r walked, err error) {
+	r.req = kmsg.RequestForKey(key)
+	r.req.SetVersion(version)
+	if r.clientID, r.body, err = wire.ClientID(rest, r.req.IsFlexible()); err != nil {
+		return r, r.malformed(fmt.Errorf("header: %w", err))
+	}
+	_, elements, err := apis[key].request.Walk(version, r.req.IsFlexible(), r.body)
+	if err != nil {
+		return r, r.malformed(err)
+	}
+	r.size = int64(elements) * elementBytes
+	if !apis[key].inFrame {
+		r.size += int64(len(r.body))
+	}
+	if r.size < decodedMin {
+		r.size = 0
+	}
+	return r, nil
+}
+
+func (r *walked) decode() error {
+	if err := r.req.ReadFrom(r.body); err != nil {
+		return r.malformed(err)
+	}
+	return nil
+}
+
+func (r *walked) name() string { return requestName(r.req.Key(), r.req.GetVersion(), r.clientID) }
+
+func (r *walked) malformed(err error) error {
+	return fmt.Errorf("%w: %s: %w: update the client's library", errRequest, r.name(), err)
+}
+
+// requestName names a refused request and its client for the log.
+func requestName(key, version int16, clientID *string) string {
+	client := ""
+	if clientID != nil {
+		client = shortName(*clientID)
+	}
+	return fmt.Sprintf("%s (API key %d, version %d) of client %q", apiName(key), key, version, client)
+}
+
+// encoded is the pooled buffer of a response. Large records are not copied into it.
+type encoded struct {
+	buf     []byte
+	payload [1]payload.Part
+	fetch   *fetchResponse // its records are released with the buffer; nil if this is no Fetch response
+	release func()         // e.free, bound once because a method value is allocated
+}
+
+var buffers sync.Pool // of *encoded
+
+// pooledMax is the size of the largest buffer that goes back to the pool.
+const pooledMax = 4 << 20
+
+func (e *encoded) free() {
+	if e.fetch != nil {
+		e.fetch.free()
+	}
+	e.fetch, e.payload[0].Bytes = nil, nil
+	if cap(e.buf) <= pooledMax {
+		buffers.Put(e)
+	}
+}
+
+// encode returns the bytes after the correlation id of a response. release must be called when it
+// has been sent.
+func encode(resp kmsg.Response) (parts []payload.Part, release func()) {
+	e, ok := buffers.Get().(*encoded)
+	if !ok {
+		e = &encoded{buf: make([]byte, 0, 512)}
+		e.release = e.free
+	}
+	buf := e.buf[:0]
+	var large []payload.Part
+	if f, ok := resp.(*fetchResponse); ok {
+		e.fetch = f
+		large = f.takeLarge()
+		// Without this a response of many partitions would be copied several times while it grows.
+		buf = slices.Grow(buf, f.encodedBound())
+	}
+	// The header of a flexible response ends with a section of tagged fields, which is empty.
+	// ApiVersions responses never have it, because their client does not know yet which versions
+	// are served.
+	if resp.IsFlexible() && resp.Key() != int16(kmsg.ApiVersions) {
+		buf = append(buf, 0)
+	}
+	e.buf = resp.AppendTo(buf)
+	if len(large) == 0 {
+		e.payload[0].Bytes = e.buf
+		return e.payload[:], e.release
+	}
+	return splice(e.buf, large, resp.IsFlexible()), e.release
+}
+
+// drainState has a channel that is closed when the server stops.
+type drainState struct {
+	ch   chan struct{}
+	once sync.Once
+}
+
+// Drain makes long polls answer at once, because the server stops. It may be called twice.
+func (b *Broker) Drain() { b.draining.once.Do(func() { close(b.draining.ch) }) }
+
+// Close waits for the batches that other nodes have forwarded, and for the broker's background
+// work. Partitions must be closed after it.
+func (b *Broker) Close() {
+	b.current.close()
+	b.txnCalls.close()
+	b.shares.close()
+	b.forwarded.Close()
+	b.audit.Flush()
+}

@@ -1,0 +1,141 @@
+package broker
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// A node that is cut off does not hear of changes. After Config.PermissionAge it serves nobody
+// whose permissions may have changed.
+func TestACutOffNodeGivesNothingAway(t *testing.T) {
+	var cut atomic.Bool
+	f := newFleet(t, 2, func(id int32, c *Config) {
+		c.PermissionAge = 300 * time.Millisecond
+		c.Confirm = func(ctx context.Context) error {
+			if id == 1 && cut.Load() {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		}
+	})
+	topic := f.topic("t", 1)
+	f.set(config.SuperUsers, string(auth.Anonymous))
+	f.set(config.AuthorizerMode, config.AuthorizerEnforce)
+	served := func() bool {
+		c := f.nodes[1].dial(t)
+		defer c.nc.Close()
+		c.send(11, fetchReq(topic, 0, 0))
+		_, _, err := c.frame()
+		return err == nil
+	}
+	if !served() {
+		t.Error("a node that reaches the others serves nobody")
+	}
+	waiting := f.nodes[1].dial(t)
+	req := fetchReq(topic, 60_000, 0)
+	corr := waiting.send(11, req)
+	p := f.part("t", 0)
+	until(t, "the fetch waits", func() bool {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return len(p.polls) > 0
+	})
+
+	cut.Store(true)
+	until(t, "the node closes connections", func() bool { return !served() })
+	writer := f.nodes[2].dial(t)
+	if resp := ask[*kmsg.ProduceResponse](writer, 9, produceReq(topic, 0, batch(t, "secret", 1), 1)); resp.Topics[0].Partitions[0].ErrorCode != 0 {
+		t.Fatalf("%+v", resp)
+	}
+	if got := recv[*kmsg.FetchResponse](waiting, corr, req).Topics[0].Partitions[0]; got.ErrorCode != kerr.NotLeaderForPartition.Code || len(got.RecordBatches) > 0 {
+		t.Errorf("a fetch that waited gets error %d and %d bytes", got.ErrorCode, len(got.RecordBatches))
+	}
+	login := f.nodes[1].dial(t, "sasl")
+	hello := kmsg.NewPtrSASLHandshakeRequest()
+	hello.Mechanism = "SCRAM-SHA-256"
+	login.send(1, hello)
+	login.closed()
+
+	f.set(config.AuthorizerMode, config.AuthorizerOff)
+	if !served() {
+		t.Error("without ACLs a cut-off node serves nobody")
+	}
+	f.set(config.AuthorizerMode, config.AuthorizerEnforce)
+	cut.Store(false)
+	until(t, "the node serves again", served)
+}
+
+// A producer keeps its records until a cut-off node serves again. After an orderly end of a new
+// connection, franz-go would take the node for one that requires TLS or SASL.
+func TestProducersOutlastACutOffNode(t *testing.T) {
+	for _, listener := range []string{"one", "sasl"} {
+		t.Run(listener, func(t *testing.T) {
+			var refusals atomic.Int32
+			f := newFleet(t, 1, func(_ int32, c *Config) {
+				c.Confirm = func(context.Context) error {
+					if refusals.Add(-1) >= 0 {
+						return context.DeadlineExceeded
+					}
+					return nil
+				}
+			})
+			f.topic("t", 1)
+			f.addUser("alice", "x")
+			f.set(config.SuperUsers, string(auth.Anonymous)+";User:alice")
+			f.set(config.AuthorizerMode, config.AuthorizerEnforce)
+			addr := f.nodes[1].srv.Addr(listener).String()
+			dial := func(context.Context, string, string) (net.Conn, error) { return net.Dial("tcp", addr) }
+			f.setNode(metadata.Node{ID: 1, Endpoints: []metadata.Endpoint{{Listener: "sasl", Host: "127.0.0.1", Port: int32(f.nodes[1].srv.Addr("sasl").(*net.TCPAddr).Port)}}})
+			opts := []kgo.Opt{
+				kgo.SeedBrokers(addr), kgo.Dialer(dial), kgo.DisableIdempotentWrite(),
+				kgo.MetadataMinAge(10 * time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return time.Millisecond }),
+			}
+			if listener == "sasl" {
+				opts = append(opts, kgo.SASL(scram.Auth{User: "alice", Pass: "x"}.AsSha256Mechanism()))
+			}
+			cl, err := kgo.NewClient(opts...)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer cl.Close()
+			if err := cl.ProduceSync(bounded(t), &kgo.Record{Topic: "t"}).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+			refusals.Store(30)
+			f.nodes[1].b.current.since.Store(nil)
+			if err := cl.ProduceSync(bounded(t), &kgo.Record{Topic: "t"}).FirstErr(); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+// Only the node that serves a page checks the login. If that node is cut off from the majority, the
+// login may have ended, and a node that it still reaches can't tell.
+func TestACutOffNodeForwardsNothingForALogin(t *testing.T) {
+	f := newFleet(t, 2, func(id int32, c *Config) {
+		if id == 1 {
+			c.PermissionAge = 30 * time.Millisecond
+			c.Confirm = func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
+		}
+	})
+	f.addUser("alice", "x")
+	request := kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrMetadataRequest(), 7)[4:]
+	for user, want := range map[string]error{"alice": errOutdated, "": nil} {
+		if _, err := f.nodes[1].b.AnswerConsole(t.Context(), 2, auth.Connection{User: user}, request); err != want {
+			t.Errorf("user %q: %v", user, err)
+		}
+	}
+}

@@ -1,0 +1,84 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+)
+
+// PartitionEnd is a partition with the offsets that were found for it.
+type PartitionEnd struct {
+	Topic     string
+	Partition int32
+	// Start and End are the offsets of the first record and after the last one. If another node
+	// leads, End may include records that are not committed yet. End is -1 if it is unknown. Start
+	// is 0 if this node has no replica.
+	Start, End int64
+}
+
+// FindEnds fills in where partitions end, which their leaders know. It asks each other node once.
+// Unlike ListOffsets it asks no quorum, so that the Raft groups of idle partitions sleep on, and
+// the answer may be a little old.
+func (b *Broker) FindEnds(ctx context.Context, all []PartitionEnd) {
+	img := b.cfg.Cluster.Image()
+	asked := map[int32]map[string][]*PartitionEnd{} // by node and topic
+	for i := range all {
+		e := &all[i]
+		e.Start, e.End = 0, -1
+		t := img.Topics.At(e.Topic)
+		if t == nil || e.Partition < 0 || int(e.Partition) >= len(t.Partitions) {
+			continue
+		}
+		leader, _ := b.liveLeader(img, t.Partitions[e.Partition].Group)
+		if p, ok := b.cfg.Partitions.Replica(t.Partitions[e.Partition].Group); ok && p.Opened() {
+			e.Start, e.End = p.LogStart(), p.HighWatermark() // of a follower: good enough while there is no leader to ask
+		}
+		if leader < 0 || leader == b.cfg.Cluster.NodeID() {
+			continue
+		}
+		if asked[leader] == nil {
+			asked[leader] = map[string][]*PartitionEnd{}
+		}
+		asked[leader][e.Topic] = append(asked[leader][e.Topic], e)
+	}
+	var work []func()
+	for node, topics := range asked {
+		work = append(work, func() { b.askEnds(ctx, img, node, topics) })
+	}
+	if len(work) > 0 {
+		inParallel(b.cfg.Clock, work, parallelLookups)
+	}
+}
+
+// askEnds asks the node that leads some partitions for the end of its current leader epoch, which
+// is the offset of the next record.
+func (b *Broker) askEnds(ctx context.Context, img *metadata.Image, node int32, topics map[string][]*PartitionEnd) {
+	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
+	defer cancel()
+	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
+	req.SetVersion(4)
+	req.ReplicaID = -1
+	for name, ends := range topics {
+		t := kmsg.OffsetForLeaderEpochRequestTopic{Topic: name}
+		for _, e := range ends {
+			_, epoch := b.cfg.Cluster.Leader(img.Topics.At(name).Partitions[e.Partition].Group)
+			t.Partitions = append(t.Partitions, kmsg.OffsetForLeaderEpochRequestTopicPartition{Partition: e.Partition, CurrentLeaderEpoch: -1, LeaderEpoch: epoch})
+		}
+		req.Topics = append(req.Topics, t)
+	}
+	answer, err := b.askPeer(ctx, ownPermit, node, req)
+	if err != nil {
+		return // the offsets of the local replicas remain
+	}
+	for _, t := range answer.(*kmsg.OffsetForLeaderEpochResponse).Topics {
+		ends := topics[t.Topic]
+		for i, p := range t.Partitions { // in the order of the request
+			if i < len(ends) && ends[i].Partition == p.Partition && p.ErrorCode == 0 && p.EndOffset >= 0 {
+				ends[i].End = max(ends[i].End, p.EndOffset)
+			}
+		}
+	}
+}

@@ -1,0 +1,187 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+	"github.com/chronik-go/chronik/internal/coord/group/streams"
+	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/partition/share"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+)
+
+// CodedError is an error with its Kafka error code, for requests that the broker itself refuses.
+type CodedError struct {
+	Kafka   *kerr.Error
+	Message string // for people; may be empty
+}
+
+// Error implements error.
+func (e *CodedError) Error() string {
+	if e.Message == "" {
+		return e.Kafka.Error()
+	}
+	return e.Message
+}
+
+// Unwrap returns the *kerr.Error.
+func (e *CodedError) Unwrap() error { return e.Kafka }
+
+// coded returns a CodedError.
+func coded(k *kerr.Error, message string) error { return &CodedError{Kafka: k, Message: message} }
+
+// codes maps the errors of the packages below to Kafka's. The first match counts. No other place
+// maps them.
+var codes = []struct {
+	err  error
+	code *kerr.Error
+}{
+	// The request may have been carried out. An idempotent producer answers this code by sending
+	// the same sequence again. It comes first because such an error also wraps its cause, whose own
+	// code would promise that nothing was done.
+	{multiraft.ErrUnknownOutcome, kerr.RequestTimedOut},
+	{partition.ErrCorrupt, kerr.CorruptMessage},
+	{partition.ErrRecordTooLarge, kerr.MessageTooLarge},
+	{partition.ErrInvalidTimestamp, kerr.InvalidTimestamp},
+	{partition.ErrInvalidRecord, kerr.InvalidRecord},
+	{partition.ErrOutOfOrderSequence, kerr.OutOfOrderSequenceNumber},
+	{partition.ErrInvalidProducerEpoch, kerr.InvalidProducerEpoch},
+	{partition.ErrTransaction, kerr.InvalidTxnState},
+	// Clients retry this code in order until their delivery timeout, and do not look for another
+	// leader.
+	{partition.ErrTooManyProducers, kerr.NotEnoughReplicas},
+	{partition.ErrEarlyBatch, kerr.NotEnoughReplicas},
+	{partition.ErrStorage, kerr.KafkaStorageError},
+	{partition.ErrFencedLeaderEpoch, kerr.FencedLeaderEpoch},
+	{partition.ErrUnknownLeaderEpoch, kerr.UnknownLeaderEpoch},
+	{partition.ErrOffsetOutOfRange, kerr.OffsetOutOfRange},
+	{partition.ErrOffsetNotAvailable, kerr.OffsetNotAvailable},
+	{partition.ErrUnsupportedTimestamp, kerr.UnsupportedVersion},
+	{partition.ErrPolicy, kerr.PolicyViolation},
+	{partition.ErrMirror, kerr.PolicyViolation},
+	{partition.ErrPromoting, kerr.NotEnoughReplicas},
+	{partition.ErrDamaged, kerr.KafkaStorageError},
+	{partition.ErrUnknownPartition, kerr.UnknownTopicOrPartition},
+
+	{controller.ErrTopicExists, kerr.TopicAlreadyExists},
+	{controller.ErrInvalidTopic, kerr.InvalidTopicException},
+	{controller.ErrUnknownTopic, kerr.UnknownTopicOrPartition},
+	{controller.ErrUnknownTopicID, kerr.UnknownTopicID},
+	{controller.ErrInvalidPartitions, kerr.InvalidPartitions},
+	{controller.ErrInvalidReplicationFactor, kerr.InvalidReplicationFactor},
+	{controller.ErrInvalidAssignment, kerr.InvalidReplicaAssignment},
+	{controller.ErrInvalidConfig, kerr.InvalidConfig},
+	{controller.ErrInvalidRequest, kerr.InvalidRequest},
+	{controller.ErrPolicy, kerr.PolicyViolation},
+	{controller.ErrUnknownNode, kerr.InvalidRequest},
+	{controller.ErrNoReassignment, kerr.NoReassignmentInProgress},
+	{controller.ErrNodeInUse, kerr.PolicyViolation},
+	{controller.ErrNoQuorum, kerr.NotEnoughReplicas},
+	{controller.ErrUnknownUser, kerr.ResourceNotFound},
+	{controller.ErrOlderNode, kerr.UnsupportedVersion},
+	{controller.ErrNodeIdentity, kerr.DuplicateBrokerRegistration},
+	// Never NOT_CONTROLLER: every node forwards admin requests, so the client would gain nothing
+	// from trying another one.
+	{controller.ErrNoLeader, kerr.RequestTimedOut},
+	{controller.ErrClosed, kerr.RequestTimedOut},
+
+	{group.ErrNotCoordinator, kerr.NotCoordinator},
+	{group.ErrLoading, kerr.CoordinatorLoadInProgress},
+	{group.ErrNotAvailable, kerr.CoordinatorNotAvailable},
+	{group.ErrInvalidGroupID, kerr.InvalidGroupID},
+	{group.ErrUnknownMember, kerr.UnknownMemberID},
+	{group.ErrIllegalGeneration, kerr.IllegalGeneration},
+	{group.ErrInconsistentProtocol, kerr.InconsistentGroupProtocol},
+	{group.ErrInvalidSessionTimeout, kerr.InvalidSessionTimeout},
+	{group.ErrRebalanceInProgress, kerr.RebalanceInProgress},
+	{group.ErrMemberIDRequired, kerr.MemberIDRequired},
+	{group.ErrFencedInstance, kerr.FencedInstanceID},
+	{group.ErrGroupFull, kerr.GroupMaxSizeReached},
+	{group.ErrMetadataTooLarge, kerr.OffsetMetadataTooLarge},
+	{group.ErrCommitTooLarge, kerr.InvalidCommitOffsetSize},
+	{group.ErrGroupTooLarge, kerr.UnknownServerError},
+	{group.ErrGroupNotFound, kerr.GroupIDNotFound},
+	{group.ErrNonEmptyGroup, kerr.NonEmptyGroup},
+	{group.ErrUnstable, kerr.UnstableOffsetCommit},
+	{group.ErrSubscribed, kerr.GroupSubscribedToTopic},
+	{txn.ErrConcurrent, kerr.ConcurrentTransactions},
+	{txn.ErrUnknownProducer, kerr.InvalidProducerIDMapping},
+	{txn.ErrFenced, kerr.ProducerFenced},
+	{txn.ErrState, kerr.InvalidTxnState},
+	{txn.ErrNotInTransaction, kerr.TransactionAbortable},
+	{txn.ErrTimeout, kerr.InvalidTransactionTimeout},
+	{txn.ErrTooManyPartitions, kerr.UnknownServerError},
+	{txn.ErrNotFound, kerr.TransactionalIDNotFound},
+	{share.ErrNoState, kerr.UnknownTopicOrPartition},
+	{share.ErrNotLocked, kerr.InvalidRecordState},
+	{share.ErrMalformed, kerr.InvalidRequest},
+	{share.ErrFull, kerr.PolicyViolation},
+	{share.ErrOvertaken, kerr.CoordinatorNotAvailable},
+
+	{streams.ErrInvalidTopology, kerr.StreamsInvalidTopology},
+	{streams.ErrOffsetsWanted, kerr.CoordinatorLoadInProgress},
+	{consumer.ErrInvalidRequest, kerr.InvalidRequest},
+	{consumer.ErrFencedMemberEpoch, kerr.FencedMemberEpoch},
+	{consumer.ErrStaleMemberEpoch, kerr.StaleMemberEpoch},
+	{consumer.ErrUnreleasedInstance, kerr.UnreleasedInstanceID},
+	{consumer.ErrUnsupportedAssignor, kerr.UnsupportedAssignor},
+	{consumer.ErrInvalidRegularExpression, kerr.InvalidRegularExpression},
+	{consumer.ErrUnsupportedVersion, kerr.UnsupportedVersion},
+
+	{multiraft.ErrNotLeader, kerr.NotLeaderForPartition},
+	// Certainly not in the log. Clients retry NOT_ENOUGH_REPLICAS without asking for metadata each
+	// time.
+	{multiraft.ErrOverloaded, kerr.NotEnoughReplicas},
+	{multiraft.ErrStopped, kerr.NotLeaderForPartition},
+	{multiraft.ErrFenced, kerr.KafkaStorageError},
+	{context.DeadlineExceeded, kerr.RequestTimedOut},
+	{context.Canceled, kerr.RequestTimedOut},
+}
+
+// errorOf returns the Kafka error for err: the *kerr.Error that it wraps, or else the one in codes,
+// or else UNKNOWN_SERVER_ERROR. It returns nil for nil.
+func errorOf(err error) *kerr.Error {
+	if err == nil {
+		return nil
+	}
+	var k *kerr.Error
+	if errors.As(err, &k) {
+		return k
+	}
+	for _, c := range codes {
+		if errors.Is(err, c.err) {
+			return c.code
+		}
+	}
+	return kerr.UnknownServerError
+}
+
+// codeOf returns the code of errorOf, 0 for nil.
+func codeOf(err error) int16 {
+	if k := errorOf(err); k != nil {
+		return k.Code
+	}
+	return 0
+}
+
+// maxMessage bounds the message of an error, which may contain text that a client has sent.
+const maxMessage = 4 << 10
+
+// messageOf returns the message for people that goes with codeOf, nil for nil.
+func messageOf(err error) *string {
+	if err == nil {
+		return nil
+	}
+	s := err.Error()
+	if len(s) > maxMessage {
+		s = strings.ToValidUTF8(s[:maxMessage], "") + "..."
+	}
+	return &s
+}

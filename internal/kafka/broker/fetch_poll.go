@@ -1,0 +1,198 @@
+package broker
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/partition"
+)
+
+// A fetch is answered at once in these cases:
+//   - It has at least the bytes that the client asks for (fetch.min.bytes).
+//   - It has some bytes, and left out records because it reached a limit, the end of a segment or
+//     damage. Waiting would not bring more.
+//   - A partition has an error that the client has not been told of, a log that diverges from the
+//     client's, or a replica in the client's rack.
+//   - There is nothing to wait for.
+//
+// Otherwise it waits until a high watermark or a leader changes, or until max_wait_ms is over. A
+// client that reads committed records only waits for a last stable offset instead.
+//
+// Every answer has all errors, as in Kafka. But a client fetches again right after an answer, so
+// these errors do not end the wait:
+//   - A partition does not exist, and there are others to wait for. Kafka does the same.
+//   - A follower has not reached the offset yet.
+//   - In a session, the last answer had the same error, and the client has not changed its request
+//     for the partition since. Such a wait lasts errorPause at most.
+
+// errorPause bounds the rest of the wait of a fetch that repeats an error, because this node may
+// not notice when the cause of the error ends.
+const errorPause = 250 * time.Millisecond
+
+// run reads until there is something to answer, and waits before it reads again.
+func (op *fetchOp) run(ctx context.Context) {
+	b, clk := op.b, op.b.cfg.Clock
+	wait := min(time.Duration(max(op.req.MaxWaitMillis, 0))*time.Millisecond, b.cfg.MaxFetchWait)
+	op.resolve()
+	op.findNearest(ctx)
+	if op.remote != nil {
+		op.remote.askAll(ctx)
+	}
+	op.read(ctx)
+	if op.awaitsBucket() {
+		wait = min(max(wait, b.cfg.DownloadWait()), b.cfg.MaxFetchWait)
+		defer op.refuseLate()
+	}
+	if op.enough() || wait <= 0 {
+		return
+	}
+	poll := b.cfg.Partitions.NewPoll()
+	defer poll.Cancel()
+	until := op.rc.Received.Add(wait)
+	endSoon := func() {
+		if t := clk.Now().Add(errorPause); t.Before(until) {
+			until = t
+		}
+	}
+	var remote <-chan struct{}
+	switch {
+	case op.remote == nil:
+	case b.proxied.polls.Add(1) > maxProxiedPolls:
+		b.proxied.polls.Add(-1)
+		endSoon() // the client's next fetch asks the other nodes again
+	default:
+		defer b.proxied.polls.Add(-1)
+		var end func()
+		remote, end = op.remote.longPoll(ctx, op.remote.nodes, wait, max(op.minBytes, 1))
+		defer end()
+	}
+	for {
+		// These waits begin after the read, from the high watermark that it saw, so that no change
+		// is missed.
+		for i := range op.reads {
+			if r := &op.reads[i]; r.local != nil {
+				poll.Wait(r.local, op.awaited(r), op.committed)
+			}
+		}
+		if op.repeats {
+			endSoon()
+		}
+		last := false
+		expired, stop := clock.After(clk, until.Sub(clk.Now()))
+		switch clock.Select(clk, poll.C(), remote, expired, b.draining.ch, ctx.Done(), op.downloaded) {
+		case 0, 5: // a partition has changed, or its records have come from the bucket
+		case 1: // another node has answered
+			op.remote.takeArrived()
+			endSoon() // the other nodes are not asked again in this fetch
+		case 2, 3: // the time is over, or this node stops
+			last = true
+		case 4: // the client's connection has ended
+			stop()
+			return
+		}
+		stop()
+		op.read(ctx)
+		if last || op.enough() {
+			return
+		}
+	}
+}
+
+func (op *fetchOp) enough() bool {
+	return op.starved || op.urgent || op.bytes >= op.minBytes && !op.awaitsBucket() || op.more && op.bytes > 0
+}
+
+// awaitsBucket reports whether a client's fetch has no records, and some are on their way.
+func (op *fetchOp) awaitsBucket() bool {
+	if op.b.cfg.Backups == nil || op.bytes > 0 || op.starved || op.urgent || op.rc.FromPeer {
+		return false
+	}
+	for i := range op.reads {
+		if op.reads[i].downloading() {
+			return true
+		}
+	}
+	return false
+}
+
+// downloading reports whether a read without records is one of a tiered topic that has some. It may
+// be another node's.
+func (r *fetchRead) downloading() bool {
+	return r.err == nil && r.part.offset < r.res.LastStable && r.topic != nil && metadata.Tiered(r.topic.Configs)
+}
+
+// refuseLate answers with an error that clients retry if the wait for the bucket was in vain. Only
+// a client that asks for no minimum needs that: it may take an empty answer for the end of the log.
+func (op *fetchOp) refuseLate() {
+	if op.req.MinBytes > 0 || !op.awaitsBucket() {
+		return
+	}
+	for i := range op.reads {
+		if r := &op.reads[i]; r.downloading() {
+			op.failed(r, partition.ErrStorage)
+		}
+	}
+}
+
+// awaited returns the offset beyond which the partition must be readable to have something new for
+// the client.
+func (op *fetchOp) awaited(r *fetchRead) int64 {
+	switch {
+	case r.err == nil && op.committed:
+		return r.res.LastStable
+	case r.err == nil:
+		return r.res.HighWatermark
+	case r.err == kerr.OffsetNotAvailable:
+		return max(r.part.offset-1, r.local.Readable(op.committed))
+	}
+	return r.local.Readable(op.committed)
+}
+
+// judge decides how the last read affects the wait, by the rules at the top of this file.
+func (op *fetchOp) judge() {
+	op.urgent, op.repeats = false, false
+	anyExists := false // some partition exists, and can be waited for
+	newlyGone := false // some partition does not exist, and the client has not been told
+	for i := range op.reads {
+		r := &op.reads[i]
+		known := r.err != nil && r.part.reported == r.toReport() // the last answer of the session had this error
+		if r.gone {
+			newlyGone = newlyGone || !known
+			continue
+		}
+		anyExists = true
+		switch {
+		case r.err == nil:
+			op.urgent = op.urgent || r.res.Diverging != nil || r.prefer >= 0
+		case known:
+			op.repeats = true
+		case r.err != kerr.OffsetNotAvailable:
+			op.urgent = true
+		}
+	}
+	switch {
+	case anyExists:
+	case newlyGone || len(op.reads) == 0:
+		op.urgent = true
+	default:
+		op.repeats = true
+	}
+}
+
+// reportedError is the error that an answer has for a partition, with the epoch of the leader that
+// it names. It is zero without an error.
+type reportedError struct {
+	code  int16
+	epoch int32
+}
+
+func (r *fetchRead) toReport() reportedError {
+	if r.err == nil {
+		return reportedError{}
+	}
+	return reportedError{r.err.Code, r.leader.Epoch}
+}

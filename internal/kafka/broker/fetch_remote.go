@@ -1,0 +1,426 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/storage/segment"
+)
+
+// remoteFetch fetches the partitions for which this node does not answer, in one-address mode. It
+// asks their leaders, each node with one request.
+//
+// Scarce memory goes to the first partition with records, and not to the fastest node. Clients and
+// sessions put the partitions first that got no records, so every partition gets its turn.
+type remoteFetch struct {
+	op    *fetchOp
+	nodes []int32
+	parts map[int32][]int // node -> indices of op.reads
+	// answers has the answers to long polls that have arrived.
+	answers chan peerAnswer
+}
+
+// peerFetchVersion is the first version with everything that is needed here. It has topic ids,
+// which tell a topic from one of the same name before it.
+const peerFetchVersion = 16
+
+// remoteGrace is how much longer a call may take than the wait that it asks for.
+const remoteGrace = 5 * time.Second
+
+// longGrace replaces remoteGrace if a node's calls still come too late after longGraceAfter,
+// because a node sends its first batch whatever the limit. It is enough for the largest batch at
+// 1 MB/s, which replication needs too. The delay lets the transport notice a dead link first.
+const longGrace, longGraceAfter = 20 * time.Second, 10 * time.Second
+
+// latePeer is how long a fetch keeps the records of one node while it waits for another node, if
+// other fetches wait for memory.
+const latePeer = 500 * time.Millisecond
+
+// peerFetchBytes bounds the records that a node is asked for. Its answer must fit into a message
+// between nodes, together with the lists of partitions and of aborted transactions.
+const peerFetchBytes = transport.MaxBodyBytes / 2
+
+// A lowered limit of fetchSizes is leastFetchSize or more, and ends after fetchSizeLife. Small
+// answers do not raise it, and it could keep a large batch behind them out for ever.
+const leastFetchSize, fetchSizeLife = 128 << 10, time.Minute
+
+// fetchSizes bounds the records that each node is asked for by what arrives in time. A client
+// repeats a fetch that has failed, so over a slow or busy link it would otherwise never advance.
+type fetchSizes struct {
+	mu sync.Mutex
+	m  map[int32]fetchSize // by node
+}
+
+type fetchSize struct {
+	bytes int
+	grace time.Duration
+	since time.Time // of the first late call, or of the last one with longGrace
+	until time.Time
+}
+
+func (s fetchSize) at(now time.Time) fetchSize {
+	if now.Before(s.until) {
+		return s
+	}
+	return fetchSize{bytes: peerFetchBytes, grace: remoteGrace, since: now}
+}
+
+func (s *fetchSizes) limit(node int32, now time.Time) fetchSize {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.m[node].at(now)
+}
+
+// late lowers a node's limit after a request for so many bytes got no answer within its grace. If
+// longGrace has not helped, the next calls get remoteGrace again: a client may give up during
+// longGrace, and must still get the records of other nodes while this one hangs.
+func (s *fetchSizes) late(node int32, asked int, grace time.Duration, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.m == nil {
+		s.m = map[int32]fetchSize{}
+	}
+	size := s.m[node].at(now)
+	size.bytes, size.until = max(min(size.bytes, asked/4), leastFetchSize), now.Add(fetchSizeLife)
+	if grace == longGrace {
+		size.grace, size.since = remoteGrace, now
+	} else if now.Sub(size.since) >= longGraceAfter {
+		size.grace = longGrace
+	}
+	s.m[node] = size
+}
+
+// quick raises a node's limit after an answer with so many bytes took little of its time.
+func (s *fetchSizes) quick(node int32, got int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if size, ok := s.m[node]; ok {
+		size.bytes = min(max(size.bytes, 2*got), peerFetchBytes)
+		s.m[node] = size
+	}
+}
+
+func (rf *remoteFetch) add(node int32, i int) {
+	if rf.parts == nil {
+		rf.parts = map[int32][]int{}
+	}
+	if rf.parts[node] == nil {
+		rf.nodes = append(rf.nodes, node)
+	}
+	rf.parts[node] = append(rf.parts[node], i)
+}
+
+// askAll asks every node for the records that it has, and waits for the answers.
+func (rf *remoteFetch) askAll(ctx context.Context) {
+	// The free memory decides how much is asked for. It does not stay reserved: a node that hangs
+	// would stop all fetches, and two nodes could wait for each other's memory.
+	rf.op.b.fetchHeld.Release(rf.op.reserve(ctx))
+	if node, first := rf.collect(ctx, rf.nodes); first < rf.firstHeld() {
+		rf.collect(ctx, []int32{node}) // The late nodes had no records before those of this node.
+	}
+}
+
+// collect asks nodes for their records, and waits for the answers. It holds no scarce memory for a
+// late node, which may wait for this node's memory itself. It gives up either the late nodes or the
+// records, whichever come later in the request. first is the first read whose records it has given
+// up, or len(op.reads). node has sent these records.
+func (rf *remoteFetch) collect(ctx context.Context, nodes []int32) (node int32, first int) {
+	arrived, end := rf.longPoll(ctx, nodes, 0, 0)
+	defer end()
+	b, left := rf.op.b, slices.Clone(nodes)
+	first = len(rf.op.reads)
+	for len(left) > 1 || len(left) == 1 && rf.op.holdsRemote() {
+		late, stop := clock.After(b.cfg.Clock, latePeer)
+		for len(left) > 0 && clock.Select(b.cfg.Clock, arrived, late) == 0 {
+			at := slices.Index(left, rf.takeArrived())
+			left = slices.Delete(left, at, at+1)
+		}
+		stop()
+		if len(left) == 0 || !rf.op.holdsRemote() || b.fetchHeld.Waiting() == 0 {
+			continue
+		}
+		held := rf.firstHeld()
+		if held < rf.parts[left[0]][0] { // The nodes are in the order of their first partitions.
+			end()
+			break
+		}
+		if held < first {
+			has := func(n int32) bool { return slices.Contains(rf.parts[n], held) }
+			node, first = rf.nodes[slices.IndexFunc(rf.nodes, has)], held
+		}
+		b.fetchHeld.Release(int64(rf.giveUp()))
+	}
+	for range left {
+		clock.Select(b.cfg.Clock, arrived) // each call ends with ctx, or after its grace
+		rf.takeArrived()
+	}
+	return node, first
+}
+
+// firstHeld returns the first read that holds records of another node, or len(op.reads).
+func (rf *remoteFetch) firstHeld() int {
+	for i := range rf.op.reads {
+		if r := &rf.op.reads[i]; r.local == nil && r.held > 0 {
+			return i
+		}
+	}
+	return len(rf.op.reads)
+}
+
+// giveUp drops the records of other nodes. The caller must use or release their bytes.
+func (rf *remoteFetch) giveUp() (bytes int) {
+	for i := range rf.op.reads {
+		if r := &rf.op.reads[i]; r.local == nil && r.held > 0 {
+			bytes += r.held
+			r.held, r.res.Records, r.res.Aborted, r.res.More = 0, nil, nil, true
+		}
+	}
+	return bytes
+}
+
+// peerAnswer is the answer of a node to a long poll.
+type peerAnswer struct {
+	node int32
+	resp *kmsg.FetchResponse
+	err  error
+}
+
+// longPoll sends a long poll to each node. arrived receives once for each answer, which
+// takeArrived then takes. end cancels the polls that are left, and waits until they have ended.
+func (rf *remoteFetch) longPoll(ctx context.Context, nodes []int32, wait time.Duration, minBytes int) (arrived <-chan struct{}, end func()) {
+	clk := rf.op.b.cfg.Clock
+	rf.answers = make(chan peerAnswer, len(nodes))
+	signal := make(chan struct{}, len(nodes)) // beside answers, because clock.Select takes no other type of channel
+	g := clock.Group{Clock: clk}
+	var cancels []context.CancelFunc
+	for _, node := range nodes {
+		limit := rf.op.b.proxied.sizes.limit(node, clk.Now())
+		req, may := rf.request(node, wait, minBytes, limit.bytes)
+		ctx, cancel := clock.WithTimeout(ctx, clk, wait+limit.grace)
+		cancels = append(cancels, cancel)
+		g.Go(func() {
+			resp, err := rf.ask(ctx, may, node, req, limit.grace)
+			rf.answers <- peerAnswer{node, resp, err}
+			signal <- struct{}{}
+		})
+	}
+	return signal, func() {
+		for _, cancel := range cancels {
+			cancel()
+		}
+		g.Wait()
+	}
+}
+
+// takeArrived takes an answer that has arrived, and returns its node.
+func (rf *remoteFetch) takeArrived() int32 {
+	a := <-rf.answers
+	rf.take(a.node, a.resp, a.err)
+	return a.node
+}
+
+// request returns the request for a node. It must run on the goroutine of the fetch, which changes
+// op during a long poll.
+func (rf *remoteFetch) request(node int32, wait time.Duration, minBytes, maxBytes int) (*kmsg.FetchRequest, permit) {
+	op := rf.op
+	req := kmsg.NewPtrFetchRequest()
+	req.SetVersion(peerFetchVersion)
+	req.MaxWaitMillis, req.MinBytes = int32(wait/time.Millisecond), int32(minBytes)
+	req.MaxBytes = int32(min(op.maxBytes, maxBytes))
+	req.IsolationLevel, req.SessionEpoch = op.req.IsolationLevel, epochNoSession
+	if op.starved {
+		req.MaxBytes = 0 // The client still learns of the high watermark and of errors.
+	}
+	may, ordered := permit{}, rf.fitsInOrder(node)
+	last := map[*metadata.Topic]int{} // indices of req.Topics
+	for _, i := range rf.parts[node] {
+		r := &op.reads[i]
+		if !r.may.given {
+			continue
+		}
+		may = r.may
+		// The order decides which partition gets its turn, so a topic may be named several times.
+		at, named := last[r.topic]
+		if !named || ordered && at < len(req.Topics)-1 {
+			at = len(req.Topics)
+			last[r.topic] = at
+			t := kmsg.NewFetchRequestTopic()
+			t.TopicID = r.topic.ID
+			req.Topics = append(req.Topics, t)
+		}
+		p := kmsg.NewFetchRequestTopicPartition()
+		p.Partition, p.FetchOffset, p.PartitionMaxBytes = r.part.index, r.part.offset, r.part.maxBytes
+		p.CurrentLeaderEpoch, p.LastFetchedEpoch = r.part.currentEpoch, r.part.lastFetchedEpoch
+		req.Topics[at].Partitions = append(req.Topics[at].Partitions, p)
+	}
+	if !ordered && len(req.Topics) > 0 { // Each topic is named once, and they take turns.
+		first := int(max(op.req.SessionEpoch, 0)) % len(req.Topics)
+		req.Topics = slices.Concat(req.Topics[first:], req.Topics[:first])
+	}
+	return req, may
+}
+
+// fitsInOrder says whether a request can name a node's partitions in their order. Only a session
+// can have too many, because it collects them from several requests and mixes their topics.
+func (rf *remoteFetch) fitsInOrder(node int32) bool {
+	elements := len(rf.parts[node])
+	var last *metadata.Topic
+	for _, i := range rf.parts[node] {
+		if t := rf.op.reads[i].topic; t != last {
+			elements, last = elements+1, t
+		}
+	}
+	return elements <= wire.MaxElements
+}
+
+func (rf *remoteFetch) ask(ctx context.Context, may permit, node int32, req *kmsg.FetchRequest, grace time.Duration) (*kmsg.FetchResponse, error) {
+	b := rf.op.b
+	began := b.cfg.Clock.Now()
+	answer, err := b.askPeer(ctx, may, node, req)
+	took := b.cfg.Clock.Now().Sub(began)
+	if err != nil {
+		// The client may give up before remoteGrace is over.
+		if took >= time.Duration(req.MaxWaitMillis)*time.Millisecond+remoteGrace/2 {
+			b.proxied.sizes.late(node, int(req.MaxBytes), grace, began.Add(took))
+		}
+		return nil, err
+	}
+	resp, got := answer.(*kmsg.FetchResponse), 0
+	if took < remoteGrace/4 {
+		for _, t := range resp.Topics {
+			for i := range t.Partitions {
+				got += len(t.Partitions[i].RecordBatches)
+			}
+		}
+		b.proxied.sizes.quick(node, got)
+	}
+	return resp, nil
+}
+
+// take puts the answer of a node into the reads, or an error if there is none.
+func (rf *remoteFetch) take(node int32, resp *kmsg.FetchResponse, err error) {
+	fetched := fetchedParts(resp)
+	for _, i := range rf.parts[node] {
+		r := &rf.op.reads[i]
+		if r.refused {
+			continue
+		}
+		r.err, r.res = kerr.NotLeaderForPartition, FetchResult{HighWatermark: -1, LastStable: -1, LogStart: -1}
+		if err != nil || resp == nil {
+			continue
+		}
+		if p := fetched[partKey{id: r.topic.ID, index: r.part.index}]; p != nil {
+			if r.err = kerr.TypedErrorForCode(p.ErrorCode); r.err == kerr.UnknownTopicID && rf.op.req.Version < 13 {
+				r.err = kerr.UnknownTopicOrPartition // Clients that name topics do not know UNKNOWN_TOPIC_ID.
+			}
+			r.res = FetchResult{Records: readableBy(rf.op.req.Version, p.RecordBatches), HighWatermark: p.HighWatermark, LastStable: p.LastStableOffset, LogStart: p.LogStartOffset}
+			for _, a := range p.AbortedTransactions {
+				r.res.Aborted = append(r.res.Aborted, segment.AbortedTxn{ProducerID: a.ProducerID, First: a.FirstOffset})
+			}
+			if p.DivergingEpoch.Epoch >= 0 && p.ErrorCode == 0 {
+				r.res.Diverging = &EpochEnd{Epoch: p.DivergingEpoch.Epoch, EndOffset: p.DivergingEpoch.EndOffset}
+			}
+			end := p.HighWatermark
+			if rf.op.committed {
+				end = p.LastStableOffset
+			}
+			r.res.More = fetchedEnd(r.res.Records) < end && len(r.res.Records) > 0
+			// A node sends its first batch even if it exceeds the limit. An empty slice would keep
+			// the node's whole answer in memory.
+			if rf.op.starved || len(r.res.Records) == 0 {
+				r.res.Records, r.res.Aborted = nil, nil
+			}
+		}
+	}
+	rf.hold(node)
+}
+
+// hold counts the records of a node, instead of those that it sent before. Other fetches may have
+// taken the memory meanwhile, so it keeps only the batches that fit. While any memory is free, the
+// fetch's first batch is kept regardless of its size (KIP-74).
+func (rf *remoteFetch) hold(node int32) {
+	op, size, at := rf.op, 0, 0 // at is the node's first read with records
+	for _, i := range rf.parts[node] {
+		op.drop(&op.reads[i])
+		if size == 0 {
+			at = i
+		}
+		size += len(op.reads[i].res.Records)
+	}
+	free := int(op.b.fetchHeld.AcquireFree(int64(size)))
+	if free < size && at < rf.firstHeld() {
+		free += rf.giveUp()
+	}
+	short, first := free < size, free > 0 && !op.holdsRemote()
+	for _, i := range rf.parts[node] {
+		r := &op.reads[i]
+		if short && len(r.res.Records) > 0 {
+			n := wholeBatches(r.res.Records, free)
+			if h, err := record.ParseHeader(r.res.Records); first && err == nil {
+				n, first = max(n, min(h.Size(), len(r.res.Records))), false
+			}
+			// A copy, because a part would keep the node's whole answer in memory.
+			r.res.Records, r.res.More = append([]byte(nil), r.res.Records[:n]...), r.res.More || n < len(r.res.Records)
+		}
+		r.held = len(r.res.Records)
+		free -= r.held
+	}
+	op.b.fetchHeld.Release(int64(free)) // negative for a first batch that did not fit
+}
+
+// fitRemote cuts the records of another node to the rest of the response's limit. Each node was
+// told the full limit.
+func (op *fetchOp) fitRemote(r *fetchRead) {
+	left := max(op.wanted-op.bytes, 0)
+	if op.bytes == 0 || len(r.res.Records) <= left {
+		return
+	}
+	r.res.Records, r.res.More = r.res.Records[:wholeBatches(r.res.Records, left)], true
+}
+
+// wholeBatches returns the size of the first batches that fit into limit bytes.
+func wholeBatches(batches []byte, limit int) (n int) {
+	for {
+		h, err := record.ParseHeader(batches[n:])
+		if err != nil || n+h.Size() > min(limit, len(batches)) {
+			return n
+		}
+		n += h.Size()
+	}
+}
+
+// fetchedEnd returns the offset after the last complete batch.
+func fetchedEnd(batches []byte) (end int64) {
+	for len(batches) > 0 {
+		h, err := record.ParseHeader(batches)
+		if err != nil || h.Size() > len(batches) {
+			break
+		}
+		batches, end = batches[h.Size():], h.LastOffset()+1
+	}
+	return end
+}
+
+// fetchedParts returns the partitions of a node's answer, which may be nil.
+func fetchedParts(resp *kmsg.FetchResponse) map[partKey]*kmsg.FetchResponseTopicPartition {
+	if resp == nil {
+		return nil
+	}
+	parts := map[partKey]*kmsg.FetchResponseTopicPartition{}
+	for _, t := range resp.Topics {
+		for i := range t.Partitions {
+			parts[partKey{id: t.TopicID, index: t.Partitions[i].Partition}] = &t.Partitions[i]
+		}
+	}
+	return parts
+}

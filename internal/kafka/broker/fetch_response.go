@@ -1,0 +1,177 @@
+package broker
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/rand"
+	"encoding/binary"
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/kafka/payload"
+	"github.com/chronik-go/chronik/internal/storage/segment"
+)
+
+// fetchBuffers has the buffers that records are read into. Each is in use until the response has
+// been sent.
+var fetchBuffers = sync.Pool{New: func() any { b := make([]byte, 0, fetchBuffer); return &b }}
+
+// fetchBuffer is a little more than the largest batch that a topic takes by default.
+const fetchBuffer = 1<<20 + 64<<10
+
+// fetchPooledMax is the size of the largest buffer that goes back to the pool.
+const fetchPooledMax = 8 << 20
+
+// fetchPooledParts is how many partitions of a response keep their buffers even if these are mostly
+// empty. The records of other partitions are copied: a fetch of a thousand partitions with one
+// record each would hold buffers of a GiB.
+const fetchPooledParts = 4
+
+// hold counts the memory of the records that were read. It returns the records, which it may have
+// copied to memory of their own size. If the read needed a larger buffer, that buffer goes to the
+// pool later.
+func (op *fetchOp) hold(r *fetchRead, records []byte) []byte {
+	if r.buf != nil {
+		op.buffers++
+		if n := len(records); n < cap(*r.buf)/2 && (op.buffers > fetchPooledParts || op.b.fetchHeld.Waiting() > 0) {
+			records = append(make([]byte, 0, n), records...)
+			fetchBuffers.Put(r.buf)
+			r.buf = nil
+		}
+	}
+	if r.buf != nil && cap(records) > cap(*r.buf) && cap(records) <= fetchPooledMax {
+		*r.buf = records[:0]
+	}
+	switch {
+	case r.buf != nil:
+		r.held = max(cap(*r.buf), cap(records))
+	default:
+		r.held = cap(records)
+	}
+	op.b.fetchHeld.Add(int64(r.held))
+	return records
+}
+
+// holdsRemote says whether the fetch holds records of another node.
+func (op *fetchOp) holdsRemote() bool {
+	for i := range op.reads {
+		if r := &op.reads[i]; r.local == nil && r.held > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// free releases the records of the last local read, or all records.
+func (op *fetchOp) free(all bool) {
+	for i := range op.reads {
+		r := &op.reads[i]
+		if r.local == nil && !all {
+			continue
+		}
+		op.drop(r)
+		r.res.Records = nil
+	}
+}
+
+// drop releases the buffer of one partition, and the file that its records are in.
+func (op *fetchOp) drop(r *fetchRead) {
+	if r.res.Span.File != nil {
+		r.res.Span.Release()
+	}
+	op.b.fetchHeld.Release(int64(r.held))
+	r.held = 0
+	if r.buf != nil {
+		fetchBuffers.Put(r.buf)
+		r.buf = nil
+	}
+}
+
+// fetchResponse is a response whose records are in pooled buffers, or in files that are kept open,
+// until it has been sent.
+type fetchResponse struct {
+	*kmsg.FetchResponse
+	op    *fetchOp
+	bytes int
+	parts int
+	spans []spanAt
+}
+
+// spanAt is a span with the records of one partition: Topics[topic].Partitions[part].
+type spanAt struct {
+	topic, part int
+	span        *segment.Span
+}
+
+func (f *fetchResponse) free() {
+	if f.op != nil {
+		f.op.free(true)
+	}
+}
+
+// spliceMin is the size from which records are sent from the buffer that they were read into. It is
+// cheaper to copy smaller ones.
+const spliceMin = 4 << 10
+
+// spliceMark takes the place of records while the rest of a response is encoded. It is random, so
+// that no client can have it appear elsewhere in a response.
+var spliceMark = func() []byte {
+	m := make([]byte, 16)
+	rand.Read(m) // never fails
+	return m
+}()
+
+// takeLarge replaces large records by the mark, and returns them in the order of the response. The
+// mark is there already for those in files.
+func (f *fetchResponse) takeLarge() []payload.Part {
+	var out []payload.Part
+	slices.SortFunc(f.spans, func(a, b spanAt) int { return cmp.Or(a.topic-b.topic, a.part-b.part) })
+	spans := f.spans
+	for t := range f.Topics {
+		for p := range f.Topics[t].Partitions {
+			part := &f.Topics[t].Partitions[p]
+			switch {
+			case len(spans) > 0 && spans[0].topic == t && spans[0].part == p:
+				s := spans[0].span
+				out = append(out, payload.Part{File: s.File, Off: s.Off, Size: s.Size})
+				spans = spans[1:]
+			case len(part.RecordBatches) >= spliceMin:
+				out = append(out, payload.Part{Bytes: part.RecordBatches})
+				f.bytes -= len(part.RecordBatches)
+				part.RecordBatches = spliceMark
+			}
+		}
+	}
+	return out
+}
+
+// splice replaces each mark in an encoded response, and the length before it, by the next of the
+// large records.
+func splice(buf []byte, large []payload.Part, flexible bool) []payload.Part {
+	out := make([]payload.Part, 0, 3*len(large)+1)
+	lengths := make([]byte, 0, binary.MaxVarintLen32*len(large))
+	for i := range large {
+		size := large[i].Len()
+		at := bytes.Index(buf, spliceMark)
+		from := len(lengths)
+		var rest []byte
+		if flexible {
+			buf, rest = buf[:at-1], buf[at+len(spliceMark):] // without the mark's length, a varint of one byte
+			lengths = binary.AppendUvarint(lengths, uint64(size)+1)
+		} else {
+			buf, rest = buf[:at-4], buf[at+len(spliceMark):]
+			lengths = binary.BigEndian.AppendUint32(lengths, uint32(size))
+		}
+		out = append(out, payload.Part{Bytes: buf}, payload.Part{Bytes: lengths[from:]}, large[i])
+		buf = rest
+	}
+	return append(out, payload.Part{Bytes: buf})
+}
+
+// encodedBound returns an upper bound for the size of the response without the large records that
+// were taken. Unknown tagged fields are not counted.
+func (f *fetchResponse) encodedBound() int {
+	return f.bytes + 128*f.parts + 300*len(f.Topics) + 600*len(f.Brokers) + 64
+}

@@ -1,0 +1,113 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/partition"
+)
+
+// listAll returns this node's list of groups or transactional ids. In one-address mode it joins the
+// lists of all leaders of the coordinators' topic, and the result is complete or an error.
+//
+// A node lists nothing for a partition that it does not lead, and reports no error. This node's
+// knowledge of the leaders may be old. So quorums confirm the metadata first. They confirm the same
+// leaders in the same epochs before and after these leaders are asked.
+func listAll[T any](b *Broker, ctx context.Context, rc *RequestContext, topic string, text func(*T) int, list func(ctx context.Context, node int32) ([]T, error)) ([]T, error) {
+	if !rc.Mode.OneAddress || rc.FromPeer {
+		return listOf(b, ctx, rc, []int32{b.cfg.Cluster.NodeID()}, text, list)
+	}
+	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
+	defer cancel()
+	img, err := b.cfg.Controller.Read(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %v", coord.ErrNotAvailable, err)
+	}
+	t := img.Topics.At(topic)
+	if t == nil {
+		return nil, nil
+	}
+	leaders, nodes := make([]proxy.Leader, len(t.Partitions)), make([]int32, len(t.Partitions))
+	for i, p := range t.Partitions {
+		nodes[i], leaders[i].Epoch = b.cfg.Cluster.Leader(p.Group)
+		leaders[i].Node = nodes[i]
+	}
+	if err := confirmLeaders(b, ctx, img, t, leaders); err != nil {
+		return nil, err
+	}
+	slices.Sort(nodes)
+	all, err := listOf(b, ctx, rc, slices.Compact(nodes), text, list)
+	if err != nil {
+		return nil, err
+	}
+	if err := confirmLeaders(b, ctx, img, t, leaders); err != nil {
+		return nil, err
+	}
+	return all, nil
+}
+
+// listOf joins the lists of nodes, and reserves their memory. text returns the length of an
+// entry's strings.
+func listOf[T any](b *Broker, ctx context.Context, rc *RequestContext, nodes []int32, text func(*T) int, list func(ctx context.Context, node int32) ([]T, error)) ([]T, error) {
+	lists, errs := make([][]T, len(nodes)), make([]error, len(nodes))
+	err := collect(b, ctx, rc, lists, func(i int, out *[]T) (size int64) {
+		*out, errs[i] = list(ctx, nodes[i])
+		for j := range *out {
+			size += int64(itemBytes + text(&(*out)[j]))
+		}
+		return size
+	})
+	if err != nil {
+		b.complain("a list of groups or transactions finds no memory; its client is told to retry", "error", err)
+		return nil, fmt.Errorf("%w: %v", coord.ErrNotAvailable, err)
+	}
+	if err := cmp.Or(errs...); err != nil {
+		return nil, err
+	}
+	return slices.Concat(lists...), nil
+}
+
+// maxLists bounds the lists that this node's coordinators keep until a quorum confirms them. Their
+// memory is counted only afterwards.
+const maxLists = 8
+
+// listHere waits for a list of one of this node's coordinators.
+func listHere[T any](b *Broker, ctx context.Context, list func(done func([]T, error))) ([]T, error) {
+	if !b.lists.Acquire(ctx, 1, memoryTimeout, b.draining.ch) {
+		return nil, coord.ErrNotAvailable
+	}
+	return wait(b, ctx, b.cfg.RequestTimeout, func(done func([]T, error)) {
+		list(func(all []T, err error) {
+			b.lists.Release(1)
+			done(all, err)
+		})
+	})
+}
+
+// confirmLeaders returns nil if quorums confirm that the partitions of t still have these leaders.
+// ListOffsets asks the quorum, and checks the epoch. An epoch has only one leader.
+func confirmLeaders(b *Broker, ctx context.Context, img *metadata.Image, t *metadata.Topic, leaders []proxy.Leader) error {
+	rc := &RequestContext{Key: int16(kmsg.ListOffsets), Version: 4, Mode: ListenerConfig{OneAddress: true}}
+	topic := &kmsg.ListOffsetsRequestTopic{Topic: t.Name}
+	errs := make([]error, len(leaders))
+	var work []func()
+	for i, l := range leaders {
+		work = append(work, func() {
+			ask := &kmsg.ListOffsetsRequestTopicPartition{Partition: int32(i), CurrentLeaderEpoch: l.Epoch, Timestamp: partition.TimestampLatest}
+			var end kmsg.ListOffsetsResponseTopicPartition
+			if l.Node < 0 || b.listOffset(ctx, rc, ownPermit, img, topic, ask, 0, &end) != nil {
+				errs[i] = fmt.Errorf("%w: %s-%d has no confirmed leader", coord.ErrNotAvailable, t.Name, i)
+			}
+		})
+	}
+	inParallel(b.cfg.Clock, work, parallelLookups)
+	return cmp.Or(errs...)
+}

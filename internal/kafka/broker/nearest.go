@@ -1,0 +1,242 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/proxy"
+)
+
+// Consumers can fetch from the nearest replica (KIP-392):
+//
+//  1. A consumer names its rack in each fetch.
+//  2. With Kafka's rack-aware replica selector (Config.RackAware), a leader in another rack answers
+//     with a follower in the consumer's rack.
+//  3. The consumer fetches from that follower until its node fails or refuses. Then it asks the
+//     leader again.
+//
+// Before step 2 the leader asks the follower whether it can serve consumers: its replica must be
+// undamaged, know the leader, and have everything committed that the leader has. So no consumer is
+// sent to a replica that is damaged or behind. It is not sent to a node of an earlier release
+// either: such a node does not know the question, and refuses consumers of partitions that it does
+// not lead.
+//
+// A follower agrees only if it would serve the consumer. Otherwise the consumer would go back and
+// forth between the two nodes without records.
+//
+// A refusal is remembered for refusalLife. An agreement is not remembered, because a consumer that
+// was sent away comes back only if something is wrong.
+
+const (
+	// catchUpTimeout is how long a follower may take to reach the leader's high watermark, and
+	// readableTimeout how long the leader waits for the answer.
+	catchUpTimeout  = 100 * time.Millisecond
+	readableTimeout = 3 * catchUpTimeout
+	// refusalLife is how long a follower that refused is not asked again.
+	refusalLife = 5 * time.Second
+)
+
+// refusals remembers which followers can't serve consumers.
+type refusals struct {
+	mu sync.Mutex
+	m  map[refusalKey]time.Time // when each refusal expires
+}
+
+type refusalKey struct {
+	node      int32
+	raftGroup uint64
+}
+
+// maxRefusals bounds the map. When it is full all refusals are forgotten, and followers are asked
+// again.
+const maxRefusals = 100_000
+
+func (f *refusals) has(k refusalKey, now time.Time) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	until, ok := f.m[k]
+	return ok && now.Before(until)
+}
+
+func (f *refusals) add(k refusalKey, now time.Time) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.m == nil || len(f.m) >= maxRefusals {
+		f.m = map[refusalKey]time.Time{}
+	}
+	f.m[k] = now.Add(refusalLife)
+}
+
+// inRack says whether this node is in a client's rack.
+func (b *Broker) inRack(rack string) bool {
+	if rack == "" {
+		return false
+	}
+	n := b.cfg.Cluster.Image().Nodes[b.cfg.Cluster.NodeID()]
+	return n != nil && n.Rack == rack
+}
+
+// findNearest finds for each partition that this node leads the follower that the client should
+// read from.
+func (op *fetchOp) findNearest(ctx context.Context) {
+	b := op.b
+	if !b.cfg.RackAware || op.req.Rack == "" || op.nearby || op.rc.Mode.OneAddress || op.rc.FromPeer {
+		return
+	}
+	img, now := b.cfg.Cluster.Image(), b.cfg.Clock.Now()
+	var nodes []int32
+	asked := map[int32][]int{} // node -> indices of op.reads
+	for i := range op.reads {
+		r := &op.reads[i]
+		if r.local == nil {
+			continue
+		}
+		if hw := r.local.HighWatermark(); r.part.offset < r.local.LogStart() || r.part.offset > hw {
+			continue // this node answers with the error
+		}
+		if node := b.nearReplica(img, r, op.rc.Mode, op.req.Rack, now); node >= 0 && len(asked[node]) < proxy.MaxReadable {
+			if asked[node] == nil {
+				nodes = append(nodes, node)
+			}
+			asked[node] = append(asked[node], i)
+		}
+	}
+	if len(nodes) == 0 {
+		return
+	}
+	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, readableTimeout)
+	defer cancel()
+	g := clock.Group{Clock: b.cfg.Clock}
+	for _, node := range nodes {
+		g.Go(func() { op.askReadable(ctx, node, asked[node]) })
+	}
+	g.Wait()
+}
+
+// nearReplica returns a node in the rack with a replica of a partition that this node leads, -1 if
+// there is none to ask. The node must have the client's listener.
+func (b *Broker) nearReplica(img *metadata.Image, r *fetchRead, mode ListenerConfig, rack string, now time.Time) int32 {
+	if leader, _ := b.cfg.Cluster.Leader(r.raftGroup); leader != b.cfg.Cluster.NodeID() || r.topic == nil {
+		return -1
+	}
+	p := r.topic.Partitions[r.part.index]
+	adding, removing := p.Moves()
+	near := slices.DeleteFunc(p.Nodes(), func(id int32) bool {
+		n := img.Nodes[id]
+		_, reachable := mode.endpoint(n)
+		return !reachable || n.Rack != rack || !b.cfg.Cluster.Live(id) || slices.Contains(adding, id) || slices.Contains(removing, id) ||
+			b.refusals.has(refusalKey{id, r.raftGroup}, now)
+	})
+	if len(near) == 0 {
+		return -1
+	}
+	return near[r.raftGroup%uint64(len(near))] // several nodes share the partitions
+}
+
+// askReadable asks a node whether it can serve these partitions.
+func (op *fetchOp) askReadable(ctx context.Context, node int32, reads []int) {
+	b := op.b
+	replicas := make([]proxy.Readable, len(reads))
+	for i, at := range reads {
+		r := &op.reads[at]
+		replicas[i] = proxy.Readable{RaftGroup: r.raftGroup, HighWatermark: r.local.HighWatermark()}
+	}
+	starts, err := proxy.AskReadable(ctx, b.cfg.Forwarder, node, replicas)
+	if err != nil {
+		b.log.Debug("consumers are not sent to a node in their rack", "node", node, "error", err)
+	}
+	for i, at := range reads {
+		r := &op.reads[at]
+		if err != nil || starts[i] < 0 || starts[i] > r.part.offset {
+			b.refusals.add(refusalKey{node, r.raftGroup}, b.cfg.Clock.Now())
+			continue
+		}
+		r.prefer = node
+	}
+}
+
+// wayBack returns the leader as the replica to read from if this node refuses a consumer of its
+// rack, else -1. franz-go before 1.22.4 leaves a follower only when it learns of a later leader
+// epoch. In Kafka the removal of a replica begins a new epoch, but here an epoch is a Raft term.
+//
+// franz-go and librdkafka ignore the error of an answer that names a replica, and do not ask for
+// metadata. So wayBack never returns this node, and requires the client to name the leader's epoch.
+func (op *fetchOp) wayBack(r *fetchRead) int32 {
+	if !op.nearby {
+		return -1
+	}
+	damaged := r.err == kerr.KafkaStorageError && r.local != nil && !sound(r.local)
+	if r.err != kerr.NotLeaderForPartition && !damaged {
+		return -1
+	}
+	leader := op.b.otherLeader(op.b.cfg.Cluster.Image(), op.rc.Mode, r.raftGroup)
+	if r.part.currentEpoch != leader.Epoch {
+		return -1
+	}
+	return leader.Node
+}
+
+// handleReadable answers proxy.AskReadable.
+func (b *Broker) handleReadable(ctx context.Context, body []byte) ([]byte, error) {
+	replicas, err := proxy.DecodeReadable(body)
+	if err != nil {
+		return nil, err
+	}
+	if b.current.refuses() && b.awaitCurrent(ctx) != nil {
+		return nil, errOutdated
+	}
+	poll := b.cfg.Partitions.NewPoll()
+	defer poll.Cancel()
+	expired, stop := clock.After(b.cfg.Clock, catchUpTimeout)
+	defer stop()
+	late := false
+	starts := make([]int64, len(replicas))
+	for i, want := range replicas {
+		starts[i] = -1
+		p, ok := b.cfg.Partitions.Replica(want.RaftGroup)
+		if !ok || !keepsUp(b.cfg.Cluster, want.RaftGroup) {
+			continue
+		}
+		for !late && sound(p) && p.HighWatermark() < want.HighWatermark { // sound, because a closing replica ends each wait at once
+			poll.Wait(p, want.HighWatermark-1, false)
+			late = clock.Select(b.cfg.Clock, poll.C(), expired, ctx.Done()) != 0
+		}
+		if p.HighWatermark() < want.HighWatermark {
+			continue
+		}
+		if start := p.LogStart(); sound(p) {
+			starts[i] = start
+		}
+	}
+	return proxy.EncodeLogStarts(starts), nil
+}
+
+// sound says whether a replica can serve consumers as a follower: it is not damaged, and knows a
+// leader. The check reads no records.
+func sound(p Partition) bool {
+	_, err := p.Fetch(FetchRequest{Offset: max(p.HighWatermark(), p.LogStart()), CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Follower: true})
+	return err == nil
+}
+
+// serves says whether this node's replica, a follower, can answer a fetch from an offset instead of
+// the leader.
+func (b *Broker) serves(p *metadata.Partition, local Partition, offset int64) bool {
+	self := b.cfg.Cluster.NodeID()
+	adding, _ := p.Moves()
+	return offset >= local.LogStart() && offset <= local.HighWatermark() && !slices.Contains(adding, self) && keepsUp(b.cfg.Cluster, p.Group) && sound(local)
+}
+
+// keepsUp says whether this node's replica, a follower, gets new records without delay. A replica
+// that moves away may have left its Raft group. Then it gets none, and is not reported as lagging.
+func keepsUp(cluster Cluster, raftGroup uint64) bool {
+	self := cluster.NodeID()
+	p := cluster.Image().Groups.At(raftGroup).Partition
+	here := func(r metadata.Replica) bool { return r.Node == self }
+	return p != nil && slices.ContainsFunc(p.Target(), here) && !cluster.Lags(raftGroup, self)
+}

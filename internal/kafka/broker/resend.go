@@ -1,0 +1,102 @@
+package broker
+
+import (
+	"bytes"
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/kafka/proxy"
+)
+
+// This node sends a batch again if the batch is certainly not in the log and did not fail through a
+// fault of its own: its leader handed over, was cut off, or had no capacity. If the client were
+// told instead, it would send the batch again behind those that it has sent since, and a client
+// that does not retry would lose the batch.
+//
+// The batches stay in order for two reasons. The requests of a connection are finished one after
+// the other. And nothing new is sent on a broken route until the batches before it are settled
+// (proxy.Routes). A batch behind one that failed for good is not sent again, because it would
+// overtake the client's own retry.
+
+// resendPause is the time between two attempts to send a batch. It doubles each time, up to
+// resendPauseMax, and ends early with a new leader.
+const (
+	resendPause    = 5 * time.Millisecond
+	resendPauseMax = 200 * time.Millisecond
+)
+
+// failuresLapse is the time after a partition's last failed batch from which the next failure
+// counts as a new one. It is well above the pause between a client's retries.
+const failuresLapse = 10 * time.Second
+
+// resend sends again the batches that may be sent again. It returns false if there are none, or if
+// the time of the request is over. round is how often it has returned true.
+func (c *produceCall) resend(ctx context.Context, round int) bool {
+	c.mu.Lock()
+	due := c.broke && c.left == 0
+	c.mu.Unlock()
+	if !due {
+		return false
+	}
+	var todo []int
+	for i := range c.slots {
+		if c.mayResend(&c.slots[i]) {
+			todo = append(todo, i)
+		}
+	}
+	left := c.remaining()
+	if len(todo) == 0 || left <= 0 {
+		return false
+	}
+	c.awaitLeaders(ctx, todo, min(resendPause<<min(round, 10), resendPauseMax, left))
+	if ctx.Err() != nil || c.remaining() <= 0 {
+		// If the batches were sent now, their outcomes might stay unknown. As it is, they are
+		// certainly not in the log.
+		return false
+	}
+	c.mu.Lock()
+	c.left, c.done, c.broke = len(todo), make(chan struct{}), false
+	for _, i := range todo {
+		c.slots[i].finished = false
+	}
+	c.mu.Unlock()
+	c.b.metrics.resent.Add(float64(len(todo)))
+	for _, i := range todo {
+		s := &c.slots[i]
+		s.to.Node, s.to.Epoch = c.b.cfg.Cluster.Leader(s.part.Group)
+		s.incarnation = c.b.incarnations.Next() // the leader's node refuses later batches on the broken route
+		s.records = bytes.Clone(s.records)      // the old ones may still be on their way to a follower, in an entry that was not committed
+		copy(s.records, s.header[:])
+		c.send(ctx, i, true)
+	}
+	return true
+}
+
+// awaitLeaders waits until the partitions of these batches have other leaders than those that the
+// batches were sent to, for pause at most.
+func (c *produceCall) awaitLeaders(ctx context.Context, todo []int, pause time.Duration) {
+	ctx, cancel := clock.WithTimeout(ctx, c.b.cfg.Clock, pause)
+	defer cancel()
+	// If the time runs out the batches are sent anyway: the same leader may take them now.
+	_ = c.b.cfg.Cluster.Await(ctx, func() bool {
+		for _, i := range todo {
+			s := &c.slots[i]
+			if node, epoch := c.b.cfg.Cluster.Leader(s.part.Group); (proxy.Leader{Node: node, Epoch: epoch}) == s.to {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// mayResend says whether a batch should be sent again.
+func (c *produceCall) mayResend(s *produceSlot) bool {
+	if !s.outcome.BreaksRoute || !s.outcome.Resendable() || s.part == nil || c.routes().Failed(s.part.Group) {
+		return false
+	}
+	// A request does not wait for a leader if there has been none for a long time.
+	return s.outcome.Err == kerr.NotEnoughReplicas || !c.b.leaderless.Old(s.part.Group, s.to.Epoch)
+}

@@ -1,0 +1,222 @@
+package broker
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/coord/group/share"
+)
+
+// This file decides where dead letters may go. A letter copies from one topic to another, so the
+// user who directs a group's letters (metadata.Director) needs Read on the topic of the jobs and
+// Write on that of the letters. This is checked when the user changes the group's configs, and
+// again for each batch of letters, because ACLs change and groups subscribe to further topics.
+
+// directsLetters says whether a change makes its client the director of a group's dead letters. It
+// does if it sets their topic, also to the same name, or turns the copies on. after has the group's
+// values after the change.
+func directsLetters(edits []config.Op, after config.Values) bool {
+	return slices.ContainsFunc(edits, func(e config.Op) bool {
+		if e.Kind != config.OpSet {
+			return false
+		}
+		return e.Name == config.DeadLetterTopic || e.Name == config.DeadLetterCopy && after.Bool(config.DeadLetterCopy)
+	})
+}
+
+// checkDirector returns the director that a change of configs stores, or the zero value if it
+// stores none. It refuses a client that may not direct the letters. The director is stored also
+// while ACLs are off, so that they apply to the letters once they are enforced.
+func checkDirector(b *Broker, ctx context.Context, rc *RequestContext, img *metadata.Image, a alteration) (metadata.Director, error) {
+	if a.kind != kmsg.ConfigResourceTypeGroupConfig || rc.who == nil {
+		return metadata.Director{}, nil
+	}
+	set, err := b.altered(img, a)
+	if err != nil {
+		return metadata.Director{}, err
+	}
+	after := b.configLayers(img).Group(set)
+	if !directsLetters(a.edits, after) {
+		return metadata.Director{}, nil
+	}
+	if letters := after.String(config.DeadLetterTopic); letters != "" {
+		if err := mayDirect(b, ctx, rc, a.name, letters); err != nil {
+			return metadata.Director{}, err
+		}
+	}
+	d := metadata.Director{Principal: rc.who.principal}
+	if rc.who.host.IsValid() {
+		d.Host = rc.who.host.String()
+	}
+	return d, nil
+}
+
+// mayDirect returns the error for a client that wants a group's dead letters in a topic, or nil.
+func mayDirect(b *Broker, ctx context.Context, rc *RequestContext, group, letters string) error {
+	if rc.policy == nil || rc.policy.Super[rc.who.principal] {
+		return nil
+	}
+	if !b.may(rc, auth.Write, auth.Topic, letters) {
+		return coded(kerr.TopicAuthorizationFailed, fmt.Sprintf("Directing dead letters to %s needs the permission Write on that topic.", shortName(letters)))
+	}
+	for _, jobs := range topicsOfJobs(b, ctx, group) {
+		if !b.may(rc, auth.Read, auth.Topic, jobs) { // The client may not know the topic's name either.
+			return coded(kerr.TopicAuthorizationFailed, "Directing dead letters needs the permission Read on all topics of the group's jobs.")
+		}
+	}
+	return nil
+}
+
+// topicsOfJobs returns the topics in which a share group has state. It returns none if the
+// coordinator does not answer, which leaves the decision to the check of each batch.
+func topicsOfJobs(b *Broker, ctx context.Context, group string) (topics []string) {
+	if b.cfg.Groups == nil {
+		return nil
+	}
+	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, callTimeout)
+	defer cancel()
+	img := b.cfg.Cluster.Image()
+	node := b.coordinatorNode(img, b.offsetsPartition(img, group))
+	if node < 0 {
+		return nil
+	}
+	if node == b.cfg.Cluster.NodeID() {
+		d, err := wait(b, ctx, callTimeout, func(done func(share.Description, error)) { b.cfg.Groups.DescribeShare(group, done) })
+		if err != nil {
+			return nil
+		}
+		for _, t := range d.Topics {
+			if !t.Deleting && img.TopicsByID.At(t.ID) != nil {
+				topics = append(topics, t.Name)
+			}
+		}
+		return topics
+	}
+	ask := &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}}
+	answer, err := b.askPeer(ctx, ownPermit, node, ask)
+	if err != nil {
+		return nil
+	}
+	for _, g := range answer.(*kmsg.DescribeShareGroupOffsetsResponse).Groups {
+		for _, t := range g.Topics {
+			topics = append(topics, t.Topic)
+		}
+	}
+	return topics
+}
+
+// letterRoute is the way of a group's dead letters from the topic of its jobs to their own.
+type letterRoute struct {
+	group, jobs, letters string
+	copies               bool // the letters have the jobs' content
+}
+
+func routeOfLetters(b *Broker, img *metadata.Image, group, jobs string) letterRoute {
+	cfg := b.shares.config(img, group)
+	return letterRoute{group: group, jobs: jobs, letters: cfg.String(config.DeadLetterTopic), copies: cfg.Bool(config.DeadLetterCopy)}
+}
+
+// decider is Broker.may, which logs its refusals, or Broker.sees.
+type decider func(rc *RequestContext, op auth.Operation, kind auth.ResourceType, name string) bool
+
+// refusal says why letters can't take the route. It returns nil if they can, also if their topic
+// must be created first. policy is nil while ACLs are off.
+func (r letterRoute) refusal(img *metadata.Image, layers config.Layers, policy *auth.Policy, may decider) error {
+	if prefix := layers.BrokerValue(config.DeadLetterPrefix); !strings.HasPrefix(r.letters, prefix) {
+		return fmt.Errorf("the group's %s must begin with %q", config.DeadLetterTopic, prefix)
+	}
+	d, directed := metadata.DirectorOf(layers.Cluster, r.group, r.letters)
+	if directed {
+		as := &RequestContext{policy: policy, who: newCaller(d.Principal, d.Host)}
+		const lacks = "%s has directed the letters of group %q, and lacks the permission %s on topic %q"
+		if !may(as, auth.Write, auth.Topic, r.letters) {
+			return fmt.Errorf(lacks, d.Principal, shortName(r.group), auth.Write, shortName(r.letters))
+		}
+		if !may(as, auth.Read, auth.Topic, r.jobs) {
+			return fmt.Errorf(lacks, d.Principal, shortName(r.group), auth.Read, r.jobs)
+		}
+	}
+	t := img.Topics.At(r.letters)
+	if t == nil && strings.EqualFold(layers.BrokerValue(config.DeadLetterAutoCreate), "true") {
+		if directed && r.copies && enforced(policy) && policy.Open(r.letters) && !policy.Open(r.jobs) {
+			return fmt.Errorf("topic %q needs an ACL before it is created, or everyone could read the jobs there", shortName(r.letters))
+		}
+		return nil
+	}
+	if t == nil || t.OfRegistry() || t.Mirror.ReadOnly() || !layers.Topic(t.Configs).Bool(config.DeadLetterEnable) {
+		return fmt.Errorf("topic %q must exist, with %s=true", shortName(r.letters), config.DeadLetterEnable)
+	}
+	return nil
+}
+
+// maxRefusedRoutes bounds the entries of metadata.LettersStatus.Refused.
+const maxRefusedRoutes = 10_000
+
+// describeLetters adds the answer to a metadata.LettersQuery to the tags of a response.
+func describeLetters(b *Broker, rc *RequestContext, query []byte, to *kmsg.Tags) {
+	var q metadata.LettersQuery
+	if json.Unmarshal(query, &q) != nil {
+		return
+	}
+	img := b.cfg.Cluster.Image()
+	status := metadata.LettersStatus{Refused: refusedRoutes(b, rc, img, q.Jobs)}
+	if q.Unchecked && b.sees(rc, auth.DescribeConfigs, auth.Cluster, auth.ClusterName) {
+		status.Unchecked = uncheckedLetters(img)
+	}
+	text, _ := json.Marshal(status) // texts can't fail
+	to.Set(metadata.LettersTag, text)
+}
+
+// refusedRoutes returns metadata.LettersStatus.Refused for the groups and topics that the client
+// may describe.
+func refusedRoutes(b *Broker, rc *RequestContext, img *metadata.Image, jobs map[string][]string) map[string]map[string]string {
+	refused, count := map[string]map[string]string{}, 0
+	for group, topics := range jobs {
+		if !b.sees(rc, auth.Describe, auth.Group, group) {
+			continue
+		}
+		for _, topic := range topics {
+			route := routeOfLetters(b, img, group, topic)
+			if route.letters == "" || img.Topics.At(topic) == nil || !b.sees(rc, auth.Describe, auth.Topic, topic) {
+				continue
+			}
+			err := route.refusal(img, b.configLayers(img), rc.policy, b.sees)
+			if err == nil {
+				continue
+			}
+			if refused[group] == nil {
+				refused[group] = map[string]string{}
+			}
+			refused[group][topic] = err.Error()
+			if count++; count == maxRefusedRoutes {
+				return refused
+			}
+		}
+	}
+	return refused
+}
+
+// uncheckedLetters returns metadata.LettersStatus.Unchecked.
+func uncheckedLetters(img *metadata.Image) map[string]string {
+	unchecked := map[string]string{}
+	for group, set := range img.GroupConfigs.All() {
+		letters := strings.TrimSpace(set[config.DeadLetterTopic])
+		if letters == "" {
+			continue
+		}
+		if _, directed := metadata.DirectorOf(img.BrokerConfigs[-1], group, letters); !directed {
+			unchecked[group] = letters
+		}
+	}
+	return unchecked
+}

@@ -1,0 +1,329 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/partition/share"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// deadLetters writes the dead letters (KIP-1191) of the partitions that this node leads. A record
+// stays dead in its partition until its letter is committed. So no letter is lost, and one may be
+// written twice. That holds for groups without letters too, because a leader may not know yet that
+// they were turned on.
+type deadLetters struct {
+	*Shares
+	written, dropped atomic.Int64
+
+	jobsMu  sync.Mutex
+	ready   []letterJob
+	listed  map[letterJob]bool             // ready, running or pausing; true if records have died since it began
+	refused map[letterJob]wrongLetterTopic // at the last attempt
+	writers int
+}
+
+// wrongLetterTopic is an error that only a change of configs or ACLs ends.
+type wrongLetterTopic struct{ error }
+
+// refusals returns such an error for each Raft group whose letters wait for that.
+func (l *deadLetters) refusals() map[uint64]string {
+	l.jobsMu.Lock()
+	defer l.jobsMu.Unlock()
+	all := map[uint64]string{}
+	for job, err := range l.refused {
+		all[job.from.Group()] = max(all[job.from.Group()], err.Error())
+	}
+	return all
+}
+
+// letterJob stands for the dead records of a group in a partition.
+type letterJob struct {
+	from  *partition.Partition
+	group string
+}
+
+const (
+	maxLetterWriters = 8
+	lettersAtOnce    = 1000
+	letterBatchBytes = 1 << 20
+	letterPause      = time.Second // after a failure
+	downloadPause    = 10 * time.Millisecond
+)
+
+// LettersWritten returns how many dead letters this node has written.
+func (s *Shares) LettersWritten() int64 { return s.letters.written.Load() }
+
+// Dropped returns how many records have died here in groups without dead letters.
+func (s *Shares) Dropped() int64 { return s.letters.dropped.Load() }
+
+// DeadRecords implements partition.ManagerConfig.DeadRecords.
+func (s *Shares) DeadRecords(p *partition.Partition, group string) {
+	l, job := &s.letters, letterJob{p, group}
+	l.jobsMu.Lock()
+	_, known := l.listed[job]
+	l.listed[job] = true
+	l.jobsMu.Unlock()
+	if !known {
+		l.schedule(job)
+	}
+}
+
+func (l *deadLetters) schedule(job letterJob) {
+	l.jobsMu.Lock()
+	defer l.jobsMu.Unlock()
+	if l.ready = append(l.ready, job); l.writers < maxLetterWriters && l.start(l.work) {
+		l.writers++
+	}
+}
+
+// scheduleAfter lets a job wait for a download without a writer, which other jobs may need.
+func (l *deadLetters) scheduleAfter(download *objformat.Coming, job letterJob) {
+	l.b.cfg.Clock.AfterFunc(downloadPause, func() {
+		if download.Ended() {
+			l.schedule(job)
+		} else if l.ctx.Err() == nil {
+			l.scheduleAfter(download, job)
+		}
+	})
+}
+
+func (l *deadLetters) work() {
+	l.jobsMu.Lock()
+	for len(l.ready) > 0 && l.ctx.Err() == nil {
+		job := l.ready[0]
+		l.ready, l.listed[job] = slices.Delete(l.ready, 0, 1), false
+		l.jobsMu.Unlock()
+		more, err := l.step(job)
+		l.jobsMu.Lock()
+		delete(l.refused, job)
+		if wrong, ok := errors.AsType[wrongLetterTopic](err); ok {
+			l.refused[job] = wrong
+		}
+		switch coming, _ := errors.AsType[*objformat.Coming](err); {
+		case l.ctx.Err() != nil:
+		case coming != nil:
+			l.scheduleAfter(coming, job)
+		case err != nil:
+			l.b.complain("dead letters can't be written; their records wait", "group", shortName(job.group), "topic", job.from.Topic(), "partition", job.from.Index(), "error", err)
+			l.b.cfg.Clock.AfterFunc(letterPause, func() { l.schedule(job) })
+		case more || l.listed[job]:
+			l.ready = append(l.ready, job)
+		default:
+			delete(l.listed, job)
+		}
+	}
+	l.writers--
+	l.jobsMu.Unlock()
+}
+
+// step writes one batch of letters, and marks their records as done.
+func (l *deadLetters) step(job letterJob) (more bool, err error) {
+	var op share.Op
+	job.from.Shares().Read(func(st *share.State, _ uint64) { op = st.Dead(job.group, lettersAtOnce) })
+	if len(op.Marks) == 0 || job.from.Leading() == 0 {
+		return false, nil
+	}
+	ctx, cancel := clock.WithTimeout(l.ctx, l.b.cfg.Clock, l.b.cfg.RequestTimeout)
+	defer cancel()
+	img, err := l.b.cfg.Controller.Read(ctx) // An old image could say that the group wants no letters, or have old ACLs.
+	if err != nil {
+		return false, err
+	}
+	var dropped int64
+	if route := routeOfLetters(l.b, img, job.group, job.from.Topic()); route.letters == "" {
+		for _, m := range op.Marks {
+			dropped += m.End - m.First
+		}
+	} else {
+		to, err := l.topic(ctx, img, route)
+		if err != nil {
+			return false, err
+		}
+		configs := l.b.configLayers(img).Topic(to.Configs)
+		batch := letterBatch{letterJob: job, Builder: record.NewBuilder(), now: l.b.cfg.Clock.Now().UnixMilli(),
+			limit: int(configs.Int("max.message.bytes")) - record.BatchOverhead, mayPack: configs.String("compression.type") == "producer"}
+		if op.Marks, err = batch.fill(op.Marks, route.copies); err != nil {
+			return false, err
+		}
+		if err := l.send(ctx, to.Partitions[int(job.from.Index())%len(to.Partitions)].Group, batch.Builder); err != nil {
+			return false, fmt.Errorf("writing to %s: %w", to.Name, err)
+		}
+		l.written.Add(int64(batch.Len()))
+	}
+	for i := range op.Marks {
+		op.Marks[i].Fate = share.Fate{Status: share.Done}
+	}
+	if err = l.commit(ctx, job.from, op); err == nil {
+		l.dropped.Add(dropped)
+	}
+	return true, err
+}
+
+// topic returns the topic at the end of a route, if letters may go there. It may create the topic.
+func (l *deadLetters) topic(ctx context.Context, img *metadata.Image, route letterRoute) (*metadata.Topic, error) {
+	if err := route.refusal(img, l.b.configLayers(img), l.b.policy(), l.b.may); err != nil {
+		return nil, wrongLetterTopic{err}
+	}
+	if t := img.Topics.At(route.letters); t != nil {
+		return t, nil
+	}
+	ask := controller.NewTopic{Name: route.letters, Partitions: -1, ReplicationFactor: -1, Configs: map[string]string{config.DeadLetterEnable: "true"}}
+	created, err := resultAt(l.b.cfg.Controller.CreateTopics(ctx, []controller.NewTopic{ask}, false), 0)
+	if err != nil {
+		return nil, err
+	}
+	img, _ = latestImage(l.b, ctx)
+	if t := img.TopicsByID.At(created.ID); t != nil {
+		return t, nil
+	}
+	return nil, fmt.Errorf("topic %q was created, but is not known here yet", route.letters)
+}
+
+func (l *deadLetters) send(ctx context.Context, raftGroup uint64, letters *record.Builder) error {
+	records, err := letters.Build()
+	if err != nil {
+		return err
+	}
+	var v verdict
+	done := func(o proxy.Outcome) {
+		if o.Err != nil {
+			v.done(coded(o.Err, o.Message))
+		} else {
+			v.done(nil)
+		}
+	}
+	node, epoch := l.b.cfg.Cluster.Leader(raftGroup)
+	switch batch := (&proxy.Batch{RaftGroup: raftGroup, Epoch: epoch, Conn: l.b.connIDs.Add(1), Records: records}); {
+	case node < 0:
+		return kerr.LeaderNotAvailable
+	case node == l.b.cfg.Cluster.NodeID():
+		l.b.produceForwarded(batch, false, done)
+	default:
+		proxy.Forward(l.b.cfg.Forwarder, node, batch, done)
+	}
+	return v.wait(l.b, ctx)
+}
+
+// letterBatch is a batch of dead letters that is being built.
+type letterBatch struct {
+	letterJob
+	*record.Builder
+	now         int64 // ms since 1970
+	size, limit int   // in bytes
+	// left has a mark for each record without a letter yet, and added one for each with a letter.
+	left, added []share.Mark
+	full        bool
+	mayPack     bool // the topic stores batches as they are compressed
+}
+
+// fill adds letters for the first of the dead records, and returns these.
+func (b *letterBatch) fill(dead []share.Mark, copies bool) ([]share.Mark, error) {
+	for _, m := range dead {
+		for at := m.First; at < m.End; at++ {
+			b.left = append(b.left, share.Mark{First: at, End: at + 1, Fate: m.Fate})
+		}
+	}
+	for b.wants(math.MaxInt64) {
+		at := b.left[0].First
+		if copies {
+			res, err := b.from.Fetch(FetchRequest{Offset: at, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
+			if _, coming := errors.AsType[*objformat.Coming](err); coming && len(b.added) > 0 {
+				break // The next batch goes on here.
+			}
+			if err != nil && !errors.Is(err, partition.ErrOffsetOutOfRange) {
+				return nil, err
+			}
+			b.copyFrom(res.Records)
+		}
+		if b.wants(at) { // The record is gone, or is not to be copied.
+			b.add(record.Record{})
+		}
+	}
+	return b.added, nil
+}
+
+// wants says whether the next letter is for a record at or below an offset.
+func (b *letterBatch) wants(offset int64) bool {
+	return !b.full && len(b.left) > 0 && b.left[0].First <= offset
+}
+
+// copyFrom adds the letters of the dead records in a batch. Records that can't be decoded are
+// treated as gone: that may be why they were rejected.
+func (b *letterBatch) copyFrom(batch []byte) {
+	h, err := record.ParseHeader(batch)
+	if err != nil {
+		return
+	}
+	_ = record.Records(batch[:h.Size()], record.MaxInflated, func(r record.Record) error {
+		at := h.BaseOffset + int64(r.OffsetDelta)
+		for b.wants(at - 1) {
+			b.add(record.Record{})
+		}
+		if b.wants(at) {
+			b.add(r)
+		}
+		return nil
+	})
+}
+
+// add adds the next letter with a copy of r, or finds the batch full.
+func (b *letterBatch) add(r record.Record) {
+	m, why := b.left[0], "Offset rejected by client."
+	if m.Status == share.Exhausted {
+		why = "Offset delivery count exceeded the threshold."
+	}
+	header := func(name string, value any) record.RecordHeader {
+		return record.RecordHeader{Key: []byte("__dlq.errors." + name), Value: fmt.Append(nil, value)}
+	}
+	own := []record.RecordHeader{header("topic", b.from.Topic()), header("partition", b.from.Index()), header("offset", m.First),
+		header("group", b.group), header("delivery.count", m.Count), header("message", why)}
+	r.Headers = slices.Concat(r.Headers, own)
+	if letterBytes(&r) > b.limit && b.Len() == 0 { // Otherwise it begins the next batch.
+		if b.fitsPacked(&r) {
+			b.Codec = record.Gzip
+		} else {
+			r = record.Record{Headers: own}
+		}
+	}
+	b.size += letterBytes(&r)
+	if b.full = b.Len() > 0 && b.size > min(b.limit, letterBatchBytes); !b.full {
+		b.Add(b.now, r.Key, r.Value, r.Headers...)
+		b.left, b.added = b.left[1:], append(b.added, m)
+	}
+}
+
+// fitsPacked reports whether the topic takes a letter alone with gzip, which every client reads.
+func (b *letterBatch) fitsPacked(r *record.Record) bool {
+	if !b.mayPack || letterBytes(r) > 16*letterBatchBytes {
+		return false
+	}
+	alone := record.NewBuilder()
+	alone.Codec = record.Gzip
+	packed, err := alone.Add(b.now, r.Key, r.Value, r.Headers...).Build()
+	return err == nil && len(packed) <= b.limit
+}
+
+// letterBytes returns an upper bound for the encoded size of a record.
+func letterBytes(r *record.Record) int {
+	n := 32 + len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		n += 8 + len(h.Key) + len(h.Value)
+	}
+	return n
+}

@@ -1,0 +1,311 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/partition/share"
+)
+
+// shareRequest is a ShareFetch or a ShareAcknowledge in progress.
+//
+// In one-address mode the session stays on the client's node. That node sends the leaders requests
+// of the same two APIs, which they carry out without a session.
+type shareRequest struct {
+	b      *Broker
+	rc     *RequestContext
+	may    permit
+	member partition.ShareMember
+	config *shareConfig
+	epoch  int32
+	renews bool
+	fetch  *kmsg.ShareFetchRequest // nil for a ShareAcknowledge
+
+	session   *shareSession   // nil if the request ends it, or comes from another node
+	interrupt <-chan struct{} // see shareSession.next
+
+	parts  []*sharePart
+	byKey  map[consumer.Partition]*sharePart
+	wanted []*sharePart // to take records from, in this order
+	acked  bool         // some partition has acks
+}
+
+// sharePart is a partition that a request or its session names.
+type sharePart struct {
+	consumer.Partition
+	named bool // by the request
+	acks  []share.Ack
+
+	raftGroup uint64
+	node      int32             // that is asked, -1 for this one
+	local     *partition.Shares // set with node -1, unless there is an error
+	ticket    partition.ShareTicket
+	verdict   *verdict // of the acks, while they are under way here
+
+	err, ackErr error
+	records     []byte
+	locked      []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord
+}
+
+func newShareRequest(b *Broker, rc *RequestContext, group, member *string, epoch int32) *shareRequest {
+	op := &shareRequest{b: b, rc: rc, epoch: epoch, byKey: map[consumer.Partition]*sharePart{}}
+	if group != nil {
+		op.member.Group = *group
+	}
+	if member != nil {
+		op.member.ID = *member
+	}
+	op.config = b.shares.config(b.cfg.Cluster.Image(), op.member.Group)
+	op.member.Settings = op.config.Settings
+	if rc.FromPeer {
+		op.member.Via = 1 + int64(rc.peer)
+	}
+	return op
+}
+
+// part returns a partition of the request, which it adds if needed.
+func (op *shareRequest) part(key consumer.Partition) *sharePart {
+	p := op.byKey[key]
+	if p == nil {
+		p = &sharePart{Partition: key, node: -1}
+		op.byKey[key], op.parts = p, append(op.parts, p)
+	}
+	return p
+}
+
+type ackBatch = kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch
+
+// nameSharePart adds a partition that the request names, with its acks.
+func nameSharePart[B ackBatch | kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch](op *shareRequest, topic [16]byte, index int32, batches []B) {
+	p := op.part(consumer.Partition{Topic: topic, Index: index})
+	p.named = true
+	for _, b := range batches {
+		a := ackBatch(b)
+		p.acks, op.acked = append(p.acks, share.Ack{First: a.FirstOffset, Last: a.LastOffset, Types: a.AcknowledgeTypes}), true
+	}
+}
+
+// begin is the first stage. Its error is that of the whole request.
+func (op *shareRequest) begin() error {
+	m, f := &op.member, op.fetch
+	if m.Group == "" || len(m.Group) > math.MaxInt16 {
+		return coded(kerr.InvalidRequest, "the group id is empty or too long")
+	}
+	var err error
+	switch op.may = op.b.permit(op.rc, auth.Read, auth.Group, m.Group); {
+	case !op.may.given:
+		err = kerr.GroupAuthorizationFailed
+	case m.ID == "" || len(m.ID) > consumer.MaxName:
+		err = coded(kerr.InvalidRequest, "the member id is empty or too long")
+	case op.rc.FromPeer:
+		op.wanted = op.parts
+	case f == nil && op.epoch == 0:
+		err = kerr.InvalidShareSessionEpoch
+	case f == nil:
+		err = op.b.shares.sessions.enter(op, nil)
+	case op.epoch == 0 && op.acked:
+		err = coded(kerr.InvalidRequest, "a request that opens a share session can't have acknowledgements")
+	case op.renews && f.MaxBytes|f.MinBytes|f.MaxRecords|f.MaxWaitMillis != 0:
+		err = coded(kerr.InvalidRequest, "a request that renews locks must have 0 for its limits of bytes, records and time")
+	default:
+		err = op.b.shares.sessions.enter(op, f.ForgottenTopicsData)
+		if errors.Is(err, kerr.ShareSessionLimitReached) {
+			op.b.shares.refusals.add(m.Group, op.b.cfg.Clock.Now())
+		}
+	}
+	if err == nil {
+		op.resolve(op.parts)
+		op.beginAcks()
+	}
+	return err
+}
+
+// resolve finds the leaders of partitions.
+func (op *shareRequest) resolve(parts []*sharePart) {
+	img := op.b.cfg.Cluster.Image()
+	for _, p := range parts {
+		if k := op.find(img, p); k != nil {
+			p.err = k
+		}
+	}
+}
+
+func (op *shareRequest) find(img *metadata.Image, p *sharePart) *kerr.Error {
+	t, k := findTopic(img, true, "", p.Topic)
+	if k != nil {
+		return k
+	}
+	if !op.b.may(op.rc, auth.Read, auth.Topic, t.Name) {
+		return kerr.TopicAuthorizationFailed
+	}
+	at, k := findPartition(t, p.Index)
+	if k != nil {
+		return k
+	}
+	p.raftGroup = at.Group
+	if p.node, _ = op.b.elsewhere(op.rc, at.Group); p.node >= 0 {
+		return nil
+	}
+	local := op.b.shares.replica(at.Group)
+	if local == nil {
+		return kerr.NotLeaderForPartition
+	}
+	p.local = local.Shares()
+	p.ticket = p.local.Ticket()
+	return nil
+}
+
+// beginAcks checks the acks, and passes them to the partitions that are led here.
+func (op *shareRequest) beginAcks() {
+	highest := share.Reject
+	if op.renews {
+		highest = share.Renew
+	}
+	renews := func(a share.Ack) bool { return slices.Contains(a.Types, share.Renew) }
+	for _, p := range op.parts {
+		if len(p.acks) > 0 {
+			p.ackErr = cmp.Or(p.err, share.CheckAcks(p.acks, highest))
+		}
+		if p.ackErr == nil && !op.config.renew && slices.ContainsFunc(p.acks, renews) {
+			p.ackErr = coded(kerr.InvalidRecordState, "the group does not allow to renew locks ("+config.ShareRenew+")")
+		}
+		if p.ackErr != nil {
+			p.acks = nil
+		}
+		if p.local != nil && op.settles(p) {
+			p.verdict = &verdict{}
+			p.local.Acknowledge(&op.member, p.acks, op.epoch == -1, p.verdict.done)
+		}
+	}
+}
+
+// settles says whether the request ends or renews locks in a partition.
+func (op *shareRequest) settles(p *sharePart) bool { return len(p.acks) > 0 || op.epoch == -1 }
+
+// acknowledged notes the outcome of a partition's acks.
+func (p *sharePart) acknowledged(err error) {
+	if len(p.acks) > 0 {
+		p.ackErr = err
+	}
+}
+
+// byNode groups the partitions without errors by the node that is asked, and keeps their order.
+func byNode(parts []*sharePart) (groups [][]*sharePart) {
+	for _, p := range parts {
+		switch i := slices.IndexFunc(groups, func(g []*sharePart) bool { return g[0].node == p.node }); {
+		case p.err != nil:
+		case i < 0:
+			groups = append(groups, []*sharePart{p})
+		default:
+			groups[i] = append(groups[i], p)
+		}
+	}
+	return groups
+}
+
+// finishAcks sends the acks for other nodes, and waits for the outcomes of all.
+func (op *shareRequest) finishAcks(ctx context.Context) {
+	if !op.acked && op.epoch != -1 {
+		return
+	}
+	ctx, cancel := clock.WithTimeout(ctx, op.b.cfg.Clock, op.b.cfg.RequestTimeout)
+	defer cancel()
+	var work []func()
+	for _, parts := range byNode(slices.DeleteFunc(slices.Clone(op.parts), func(p *sharePart) bool { return p.node < 0 || !op.settles(p) })) {
+		work = append(work, func() { op.forwardAcks(ctx, parts) })
+	}
+	inParallel(op.b.cfg.Clock, work, parallelLookups)
+	for _, p := range op.parts {
+		if p.verdict != nil {
+			p.acknowledged(p.verdict.wait(op.b, ctx))
+		}
+	}
+}
+
+func (op *shareRequest) forwardAcks(ctx context.Context, parts []*sharePart) {
+	req := &kmsg.ShareAcknowledgeRequest{Version: 2, GroupID: &op.member.Group, MemberID: &op.member.ID, ShareSessionEpoch: op.epoch, IsRenewAck: op.renews}
+	for _, p := range parts {
+		part := kmsg.ShareAcknowledgeRequestTopicPartition{Partition: p.Index}
+		for _, a := range p.acks {
+			part.AcknowledgementBatches = append(part.AcknowledgementBatches, ackBatch{FirstOffset: a.First, LastOffset: a.Last, AcknowledgeTypes: a.Types})
+		}
+		req.Topics = append(req.Topics, kmsg.ShareAcknowledgeRequestTopic{TopicID: p.Topic, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{part}})
+		p.acknowledged(kerr.RequestTimedOut) // unless the answer says otherwise
+	}
+	ctx, cancel := clock.WithTimeout(ctx, op.b.cfg.Clock, remoteGrace)
+	defer cancel()
+	answer, err := op.b.askPeer(ctx, op.may, parts[0].node, req)
+	if err != nil {
+		return
+	}
+	for _, t := range answer.(*kmsg.ShareAcknowledgeResponse).Topics {
+		for _, got := range t.Partitions {
+			if p := op.byKey[consumer.Partition{Topic: t.TopicID, Index: got.Partition}]; p != nil {
+				p.acknowledged(kerr.ErrorForCode(got.ErrorCode))
+			}
+		}
+	}
+}
+
+// answer returns the answer in the form of a ShareFetch. err is that of begin.
+func (op *shareRequest) answer(err error) *kmsg.ShareFetchResponse {
+	b, resp := op.b, kmsg.NewPtrShareFetchResponse()
+	if resp.ErrorCode, resp.ErrorMessage = b.refusal(op.rc, err); err != nil {
+		return resp
+	}
+	resp.AcquisitionLockTimeoutMillis = int32(op.config.LockDuration.Milliseconds())
+	nodes, topics := nodeSet{img: b.cfg.Cluster.Image(), mode: op.rc.Mode}, map[[16]byte]int{}
+	for _, p := range op.parts {
+		if !p.named && (op.epoch == -1 || p.err == nil && len(p.locked) == 0) {
+			continue
+		}
+		out := kmsg.ShareFetchResponseTopicPartition{Partition: p.Index, Records: p.records, AcquiredRecords: p.locked}
+		if p.records == nil {
+			out.Records = []byte{}
+		}
+		if p.err != nil && op.fetch != nil {
+			out.ErrorCode, out.ErrorMessage = b.refusal(op.rc, coded(fetchError(p.err), p.err.Error()))
+		}
+		out.AcknowledgeErrorCode, out.AcknowledgeErrorMessage = b.refusal(op.rc, p.ackErr)
+		if moved := kerr.NotLeaderForPartition.Code; out.ErrorCode == moved || out.AcknowledgeErrorCode == moved {
+			out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = -1, -1
+			if l := b.otherLeader(nodes.img, op.rc.Mode, p.raftGroup); nodes.add(l.Node) {
+				out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = l.Node, l.Epoch
+			}
+		}
+		at, ok := topics[p.Topic]
+		if !ok {
+			at, topics[p.Topic] = len(resp.Topics), len(resp.Topics)
+			resp.Topics = append(resp.Topics, kmsg.ShareFetchResponseTopic{TopicID: p.Topic})
+		}
+		resp.Topics[at].Partitions = append(resp.Topics[at].Partitions, out)
+	}
+	for _, n := range nodes.list {
+		at := nodes.at(n)
+		resp.NodeEndpoints = append(resp.NodeEndpoints, kmsg.ShareFetchResponseNodeEndpoint{NodeID: n.ID, Host: at.Host, Port: at.Port, Rack: rackOf(n)})
+	}
+	return resp
+}
+
+// bothStages returns the handler with which a Starter answers other nodes.
+func bothStages(start Starter) Handler {
+	return func(b *Broker, ctx context.Context, rc *RequestContext, req kmsg.Request) (kmsg.Response, error) {
+		finish, err := start(b, ctx, rc, req)
+		if err != nil {
+			return nil, err
+		}
+		return finish(ctx)
+	}
+}

@@ -1,0 +1,202 @@
+package broker
+
+import (
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+)
+
+const (
+	// A client needs one session on a connection. These bounds keep it from using up those of all.
+	maxConnSessions   = 64
+	maxConnPartitions = 50_000
+)
+
+type sessionKey struct{ group, member string }
+
+// shareSession is the session of a share group's member on this node. It ends with the connection
+// on which it was opened. shareSessions.mu guards it.
+type shareSession struct {
+	sessionKey
+	conn    *conn
+	epoch   int32 // of the next request
+	fetches int
+	// parts has the partitions in which the member may hold records. fetched says which of them it
+	// has not forgotten.
+	parts   []consumer.Partition
+	fetched map[consumer.Partition]bool
+	// next is closed by the session's next request, and at its end. That ends a long poll.
+	next  chan struct{}
+	ended atomic.Bool
+	// failing: the last fetch had errors and no records.
+	failing atomic.Bool
+}
+
+// shareSessions has the sessions of a node.
+type shareSessions struct {
+	mu     sync.Mutex
+	all    map[sessionKey]*shareSession
+	byConn map[*conn][]*shareSession
+	parts  int // of all sessions
+}
+
+// Sessions returns the number of share sessions on this node.
+func (s *Shares) Sessions() int {
+	s.sessions.mu.Lock()
+	defer s.sessions.mu.Unlock()
+	return len(s.sessions.all)
+}
+
+// enter finds the session of a request, opens it with epoch 0, or ends it with -1. A request that
+// ends it gets all of its partitions.
+func (c *shareSessions) enter(op *shareRequest, forget []kmsg.ShareFetchRequestForgottenTopicsData) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	key := sessionKey{op.member.Group, op.member.ID}
+	se := c.all[key]
+	switch {
+	case op.epoch == 0:
+		if se = c.open(key, op); se == nil {
+			return kerr.ShareSessionLimitReached
+		}
+	case se == nil:
+		return kerr.ShareSessionNotFound
+	case op.epoch == -1:
+		c.end(se)
+		for _, p := range se.parts {
+			op.part(p)
+		}
+		return nil
+	case op.epoch != se.epoch:
+		return kerr.InvalidShareSessionEpoch
+	}
+	close(se.next)
+	se.epoch, se.next = op.epoch%math.MaxInt32+1, make(chan struct{})
+	op.session, op.interrupt = se, se.next
+	if op.fetch == nil {
+		return nil
+	}
+	room := maxConnPartitions
+	for _, x := range c.byConn[se.conn] {
+		room -= len(x.parts)
+	}
+	if room < 0 { // It has come from another connection.
+		c.end(se)
+		return kerr.ShareSessionLimitReached
+	}
+	for _, p := range op.parts {
+		if _, known := se.fetched[p.Partition]; !known {
+			se.parts = append(se.parts, p.Partition)
+			c.parts++
+			if room--; room < 0 || c.parts > op.b.cfg.FetchSessionPartitions {
+				c.end(se) // Its locks expire.
+				return kerr.ShareSessionLimitReached
+			}
+		}
+		se.fetched[p.Partition] = true
+	}
+	for _, t := range forget {
+		for _, index := range t.Partitions {
+			if p := (consumer.Partition{Topic: t.TopicID, Index: index}); se.fetched[p] {
+				se.fetched[p] = false
+			}
+		}
+	}
+	return nil
+}
+
+// addWanted gives a fetch the partitions of its session, and returns those that it did not have.
+// That belongs to the second stage, because many small requests may wait for it. A fetch that a
+// later request has overtaken gets none.
+func (c *shareSessions) addWanted(op *shareRequest) []*sharePart {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	se, named := op.session, len(op.parts)
+	if se == nil || se.next != op.interrupt || se.ended.Load() {
+		return nil
+	}
+	for _, p := range se.parts {
+		if se.fetched[p] {
+			op.wanted = append(op.wanted, op.part(p))
+		}
+	}
+	// Each fetch begins with another partition, so that a busy one does not starve the others.
+	if se.fetches++; len(op.wanted) > 1 {
+		first := se.fetches % len(op.wanted)
+		op.wanted = slices.Concat(op.wanted[first:], op.wanted[:first])
+	}
+	return op.parts[named:]
+}
+
+// open opens a session, or begins one anew and keeps its locks. It returns nil at a bound.
+func (c *shareSessions) open(key sessionKey, op *shareRequest) *shareSession {
+	se, on := c.all[key], op.rc.conn
+	switch {
+	case (se == nil || se.conn != on) && len(c.byConn[on]) >= maxConnSessions, se == nil && len(c.all) >= op.config.maxSessions:
+		return nil
+	case se == nil:
+		se = &shareSession{sessionKey: key, fetched: map[consumer.Partition]bool{}, next: make(chan struct{})}
+		c.all[key] = se
+	default:
+		c.detach(se)
+		for p := range se.fetched {
+			se.fetched[p] = false
+		}
+	}
+	se.conn, c.byConn[on] = on, append(c.byConn[on], se)
+	return se
+}
+
+func (c *shareSessions) detach(se *shareSession) {
+	c.byConn[se.conn] = slices.DeleteFunc(c.byConn[se.conn], func(x *shareSession) bool { return x == se })
+	if len(c.byConn[se.conn]) == 0 {
+		delete(c.byConn, se.conn)
+	}
+}
+
+func (c *shareSessions) end(se *shareSession) {
+	c.detach(se)
+	delete(c.all, se.sessionKey)
+	c.parts -= len(se.parts)
+	se.ended.Store(true)
+	close(se.next)
+}
+
+// disconnected ends the sessions of a connection, and releases the records of their members.
+func (s *Shares) disconnected(on *conn) {
+	c := &s.sessions
+	c.mu.Lock()
+	ended := slices.Clone(c.byConn[on])
+	for _, se := range ended {
+		c.end(se)
+	}
+	c.mu.Unlock()
+	for _, se := range ended {
+		s.release(on.mode, se)
+	}
+}
+
+// release releases the records of a session that has ended. If that fails, their locks expire.
+func (s *Shares) release(mode ListenerConfig, se *shareSession) {
+	s.sessions.mu.Lock()
+	_, back := s.sessions.all[se.sessionKey]
+	s.sessions.mu.Unlock()
+	if back { // The locks of its next session here can't be told from these.
+		return
+	}
+	op := newShareRequest(s.b, &RequestContext{Mode: mode}, &se.group, &se.member, -1)
+	for _, p := range se.parts {
+		op.part(p)
+	}
+	op.may = ownPermit
+	op.resolve(op.parts)
+	if op.beginAcks(); mode.OneAddress {
+		s.start(func() { op.finishAcks(s.ctx) })
+	}
+}

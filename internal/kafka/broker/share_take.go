@@ -1,0 +1,289 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth/quota"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/partition/share"
+)
+
+// shareTake is the part of a ShareFetch that locks records, and waits for them.
+//
+// Another node is never asked to do both in one call, because records that it locks for a call
+// which was given up would wait until their locks expire. A call with MaxRecords 0 only waits.
+type shareTake struct {
+	*shareRequest
+	waiter   *partition.Waiter
+	maxBytes int
+	minBytes int   // fewer are not taken from a node, unless they reach a limit of the request
+	bytes    int   // of the records that were taken
+	held     int64 // of Broker.fetchHeld
+	waited   bool  // another node has ended its wait, perhaps to get the member's acks
+}
+
+// maxShareBytes bounds the records of an answer. Their locks run while they are on the way.
+const maxShareBytes = 8 << 20
+
+func (op *shareRequest) maxWait() time.Duration {
+	return min(time.Duration(op.fetch.MaxWaitMillis)*time.Millisecond, op.b.cfg.MaxFetchWait)
+}
+
+// run takes records until it has some, or the client must be answered.
+func (t *shareTake) run(ctx context.Context) {
+	clk, until := t.b.cfg.Clock, t.rc.Received.Add(t.maxWait())
+	t.resolve(t.b.shares.sessions.addWanted(t.shareRequest))
+	var spent bool
+	if t.maxBytes, spent = t.rc.fetchAllowance(min(max(int(t.fetch.MaxBytes), 0), maxShareBytes)); spent || len(t.wanted) == 0 {
+		return
+	}
+	defer t.unwatch()
+	if t.fetch.MaxRecords <= 0 {
+		if t.rc.FromPeer && !t.failed() {
+			t.watch(ctx, until)
+		}
+		return
+	}
+	if t.fetch.MinBytes > 1 && (t.rc.FromPeer || t.maxWait() > 0) {
+		t.minBytes = int(t.fetch.MinBytes)
+	}
+	for t.allowed(ctx) && t.takeAny(ctx) && t.bytes == 0 && !t.acked {
+		if t.minBytes > 0 && !t.rc.FromPeer {
+			if t.failed() || !t.gather(ctx, until) {
+				t.minBytes = 0
+			}
+			continue
+		}
+		if t.failed() { // The client hears of an error at once, but does not ask again and again.
+			if t.session == nil || !t.session.failing.Load() {
+				break
+			}
+			if soon := clk.Now().Add(errorPause); soon.Before(until) {
+				until = soon
+			}
+		}
+		if !t.watch(ctx, until) {
+			break
+		}
+	}
+	t.rc.spend(quota.FetchRate, float64(t.bytes))
+	t.b.metrics.fetched.Add(float64(t.bytes))
+	if se := t.session; se != nil {
+		if se.failing.Store(t.bytes == 0 && t.failed()); t.bytes > 0 && se.ended.Load() {
+			t.b.shares.release(t.rc.Mode, se)
+			for _, p := range t.wanted {
+				p.records, p.locked = nil, nil
+			}
+		}
+	}
+}
+
+// gatherPause is how often a fetch looks whether its MinBytes have come together.
+const gatherPause = 50 * time.Millisecond
+
+// gather pauses a fetch that has found too few bytes. It holds neither locks nor a turn meanwhile,
+// so other members can take the records. It returns false if the request must end.
+func (t *shareTake) gather(ctx context.Context, until time.Time) bool {
+	clk := t.b.cfg.Clock
+	left := max(until.Sub(clk.Now()), 0)
+	over, stop := clock.After(clk, min(left, gatherPause))
+	defer stop()
+	return clock.Select(clk, t.interrupt, t.b.draining.ch, ctx.Done(), over) == 3 && left > gatherPause
+}
+
+func (t *shareTake) failed() bool {
+	return slices.ContainsFunc(t.wanted, func(p *sharePart) bool { return p.err != nil })
+}
+
+// allowed says whether the permissions and configs with which the request began still hold. If not,
+// it gets no records, and the client's next request is decided anew.
+func (t *shareTake) allowed(ctx context.Context) bool {
+	b, rc := t.b, t.rc
+	switch {
+	case ctx.Err() != nil, b.shares.settings(t.member.Group) != t.member.Settings:
+		return false
+	case rc.FromPeer:
+		return true
+	case (enforced(rc.policy) || rc.who.user != "") && b.awaitCurrent(ctx) != nil:
+		return false
+	}
+	return b.policy() == rc.policy && !b.loggedOut(rc)
+}
+
+// takeAny takes records from the first node that has any. It returns false for lack of memory.
+func (t *shareTake) takeAny(ctx context.Context) bool {
+	memory := t.b.fetchHeld
+	for _, parts := range byNode(t.wanted) {
+		if !memory.Acquire(ctx, minFetchBytes, fetchMemoryTimeout, t.b.draining.ch) {
+			return false
+		}
+		reserved := minFetchBytes + memory.AcquireUpTo(int64(t.maxBytes)-minFetchBytes)
+		most, local := min(t.maxBytes, int(reserved)), parts[0].node < 0
+		var got []localDelivery
+		if local {
+			got = t.lockHere(parts, most)
+		}
+		// Nothing stays reserved during a wait: two nodes could wait for each other's memory.
+		if memory.Release(reserved); local {
+			t.confirm(ctx, got)
+		} else {
+			t.takeRemote(ctx, parts, min(most, minFetchBytes))
+		}
+		if t.bytes > 0 {
+			break
+		}
+	}
+	return true
+}
+
+func (t *shareTake) hold(n int) {
+	t.held += int64(n)
+	t.b.fetchHeld.Add(int64(n))
+}
+
+type localDelivery struct {
+	*partition.Delivery
+	part      *sharePart
+	confirmed *verdict
+}
+
+func (t *shareTake) lockHere(parts []*sharePart, maxBytes int) (got []localDelivery) {
+	defer t.rc.work(t.rc.begin())
+	take := share.Take{Member: t.member.ID, Via: t.member.Via, Most: int64(t.fetch.MaxRecords), Exact: t.fetch.ShareAcquireMode == 1}
+	lacking := min(t.minBytes, maxBytes/2) // Whole batches seldom add up to maxBytes.
+	for _, p := range parts {
+		var d partition.Delivery
+		if d, p.err = p.local.Lock(&t.member, &take, maxBytes, t.waiter); len(d.Locked) == 0 {
+			continue
+		}
+		got, lacking = append(got, localDelivery{&d, p, &verdict{}}), lacking-len(d.Records)
+		if maxBytes -= cap(d.Records); take.Taken >= take.Most || maxBytes <= 0 {
+			lacking = 0
+			break
+		}
+	}
+	if lacking > 0 {
+		for _, d := range got {
+			d.part.local.Withdraw(d.Delivery)
+		}
+		return nil
+	}
+	for _, d := range got {
+		t.hold(cap(d.Records))
+		d.part.local.Confirm(d.Delivery, d.part.ticket, d.confirmed.done)
+	}
+	return got
+}
+
+// confirm adds the records of confirmed leaders to the answer.
+func (t *shareTake) confirm(ctx context.Context, got []localDelivery) {
+	if len(got) == 0 {
+		return
+	}
+	t.unwatch()
+	bounded, cancel := clock.WithTimeout(ctx, t.b.cfg.Clock, confirmTimeout)
+	defer cancel()
+	for _, d := range got {
+		p := d.part
+		if p.err = cmp.Or(d.confirmed.wait(t.b, bounded), ctx.Err()); p.err != nil {
+			p.local.Withdraw(d.Delivery)
+			continue
+		}
+		p.local.Sent(d.Delivery)
+		p.records, t.bytes = d.Records, t.bytes+len(d.Records)
+		for _, m := range d.Locked {
+			p.locked = append(p.locked, kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{FirstOffset: m.First, LastOffset: m.End - 1, DeliveryCount: m.Count})
+		}
+	}
+}
+
+// forPeer returns a request for partitions of one other node, without limits.
+func (t *shareTake) forPeer(parts []*sharePart) *kmsg.ShareFetchRequest {
+	req := &kmsg.ShareFetchRequest{Version: 2, GroupID: &t.member.Group, MemberID: &t.member.ID, ShareAcquireMode: t.fetch.ShareAcquireMode}
+	for _, p := range parts {
+		req.Topics = append(req.Topics, kmsg.ShareFetchRequestTopic{TopicID: p.Topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: p.Index}}})
+	}
+	return req
+}
+
+func (t *shareTake) takeRemote(ctx context.Context, parts []*sharePart, maxBytes int) {
+	t.unwatch() // Others must not wait for their turn meanwhile.
+	req := t.forPeer(parts)
+	req.MinBytes, req.MaxBytes, req.MaxRecords = int32(t.minBytes), int32(maxBytes), t.fetch.MaxRecords
+	ctx, cancel := clock.WithTimeout(ctx, t.b.cfg.Clock, remoteGrace)
+	defer cancel()
+	answer, err := t.b.askPeer(ctx, t.may, parts[0].node, req)
+	if err != nil {
+		for _, p := range parts {
+			p.err = kerr.NotLeaderForPartition
+		}
+		return
+	}
+	for _, topic := range answer.(*kmsg.ShareFetchResponse).Topics {
+		for _, got := range topic.Partitions {
+			if p := t.byKey[consumer.Partition{Topic: topic.TopicID, Index: got.Partition}]; p != nil {
+				p.err, p.records, p.locked = kerr.ErrorForCode(got.ErrorCode), got.Records, got.AcquiredRecords
+				t.bytes += len(got.Records)
+				t.hold(len(got.Records))
+			}
+		}
+	}
+}
+
+// watch waits until a partition may have records. It returns false if the request must end.
+func (t *shareTake) watch(ctx context.Context, until time.Time) bool {
+	b, clk := t.b, t.b.cfg.Clock
+	left := until.Sub(clk.Now())
+	if left <= 0 || t.waited && !t.failed() {
+		return false
+	}
+	if t.waiter == nil {
+		t.waiter = partition.NewWaiter()
+	}
+	remote, answered := context.WithCancel(ctx)
+	calls := clock.Group{Clock: clk}
+	defer func() { answered(); calls.Wait() }()
+	wait := left
+	for _, parts := range byNode(t.wanted) {
+		switch {
+		case parts[0].node < 0:
+			for _, p := range parts {
+				p.ticket = p.local.Ticket()
+				wait = min(wait, p.local.Watch(&t.member, t.waiter))
+			}
+		case b.proxied.polls.Add(1) > maxProxiedPolls:
+			b.proxied.polls.Add(-1)
+			wait = min(wait, errorPause)
+		default:
+			calls.Go(func() {
+				defer b.proxied.polls.Add(-1)
+				req := t.forPeer(parts)
+				req.MaxWaitMillis = int32(left.Milliseconds()) + 1
+				_, _ = b.askPeer(remote, t.may, parts[0].node, req) // takeRemote meets an error again
+				answered()
+			})
+		}
+	}
+	expired, stop := clock.After(clk, wait)
+	defer stop()
+	by := clock.Select(clk, t.interrupt, b.draining.ch, expired, t.waiter.C(), remote.Done())
+	t.waited = by == 4
+	return by > 2
+}
+
+func (t *shareTake) unwatch() {
+	for _, p := range t.wanted {
+		if p.local != nil && t.waiter != nil {
+			p.local.Unwatch(t.member.Group, t.waiter)
+		}
+	}
+	t.waiter = nil
+}

@@ -1,0 +1,114 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+)
+
+// checkStrangers refuses a change that begins to enforce ACLs while a node accepts every program as
+// a node of the cluster (config.AdmitsStrangers): nodes are not asked for permissions. A cluster
+// that enforces ACLs already goes on, and its nodes log an error.
+func (b *Broker) checkStrangers(ctx context.Context, img *metadata.Image, a alteration) error {
+	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" || b.accessSettings(img).mode == config.AuthorizerEnforce {
+		return nil
+	}
+	if next, err := b.accessAfter(img, a); err != nil || next.mode != config.AuthorizerEnforce {
+		return err
+	}
+	open, err := b.openNodes(ctx, img)
+	if len(open) == 0 {
+		return err
+	}
+	return coded(kerr.InvalidRequest, fmt.Sprintf("ACLs would protect nothing: any program that reaches the port for other nodes (--raft-addr) of node %s can join the cluster without a certificate, and read everything. "+
+		"Start every node with --certs-dir (chronik cert node makes certificates), and without --peer-tls=optional. Then try again.", strings.Join(open, ", ")))
+}
+
+// openNodes returns the ids of the live nodes that accept any program as a node of the cluster.
+// Nodes of earlier releases do not report this.
+func (b *Broker) openNodes(ctx context.Context, img *metadata.Image) (open []string, err error) {
+	values, err := b.configOfNodes(ctx, img, config.NodePorts)
+	for _, id := range slices.Sorted(maps.Keys(values)) {
+		if slices.ContainsFunc(values[id], config.AdmitsStrangers) {
+			open = append(open, strconv.Itoa(int(id)))
+		}
+	}
+	return open, err
+}
+
+// configOfNodes returns the values that a broker config has been given on each live node, whether
+// they are in force or not. It returns an error as well if a live node does not answer in time.
+func (b *Broker) configOfNodes(ctx context.Context, img *metadata.Image, name string) (all map[int32][]string, silent error) {
+	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, configsVisible)
+	defer cancel()
+	var mu sync.Mutex
+	all = map[int32][]string{}
+	var asks []func()
+	for _, id := range slices.Sorted(maps.Keys(img.Nodes)) {
+		if id == b.cfg.Cluster.NodeID() || !b.cfg.Cluster.Live(id) {
+			continue
+		}
+		asks = append(asks, func() {
+			values, err := b.configOfNode(ctx, id, name)
+			mu.Lock()
+			defer mu.Unlock()
+			all[id] = values
+			if err != nil && b.cfg.Cluster.Live(id) {
+				b.log.Warn("can't read a config of another node, which a decision about permissions needs", "node", id, "config", name, "error", err)
+				silent = coded(kerr.RequestTimedOut, fmt.Sprintf("Node %d has not told its config %s, on which this change depends. Try again.", id, name))
+			}
+		})
+	}
+	inParallel(b.cfg.Clock, asks, parallelLookups)
+	l := b.configLayers(img)
+	for _, layer := range []map[string]string{l.Broker, l.Cluster, l.Static} {
+		if v, ok := layer[name]; ok {
+			all[b.cfg.Cluster.NodeID()] = append(all[b.cfg.Cluster.NodeID()], v)
+		}
+	}
+	return all, silent
+}
+
+func (b *Broker) configOfNode(ctx context.Context, node int32, name string) (values []string, err error) {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.SetVersion(4)
+	req.IncludeSynonyms = true
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(node)), ConfigNames: []string{name}}}
+	answer, err := b.askPeer(ctx, ownPermit, node, req)
+	// A node that has just started may be live before this node has connected to it.
+	for errors.Is(err, transport.ErrPeerDown) && b.cfg.Cluster.Live(node) && ctx.Err() == nil {
+		next, stop := clock.After(b.cfg.Clock, reachPause)
+		clock.Select(b.cfg.Clock, next, ctx.Done())
+		stop()
+		answer, err = b.askPeer(ctx, ownPermit, node, req)
+	}
+	if _, refused := errors.AsType[*transport.RemoteError](err); refused && b.cfg.Forwarder.PeerVersion(node) < transport.ConsoleVersion {
+		return nil, nil // nodes of an earlier release answer such a request only to clients
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range answer.(*kmsg.DescribeConfigsResponse).Resources {
+		for _, c := range r.Configs {
+			for _, s := range c.ConfigSynonyms {
+				if s.Value != nil {
+					values = append(values, *s.Value)
+				}
+			}
+		}
+	}
+	return values, nil
+}

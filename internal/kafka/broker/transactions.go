@@ -1,0 +1,351 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+)
+
+// This file connects the coordinators of transactions with the partitions, and with the clients'
+// requests.
+//
+//   - A partition's leader asks the coordinator whether the partition belongs to a producer's
+//     transaction (JoinTransaction).
+//   - The coordinator has the leaders of a transaction's partitions end it there (EndTransaction).
+
+// transactionCalls are the calls of this node to others about transactions.
+type transactionCalls struct {
+	background                     // its mu guards ends too
+	ends       map[int32]*endQueue // by node
+}
+
+// endQueue has the markers for one node that are not sent yet. Those that come while calls are
+// under way go together.
+type endQueue struct {
+	waiting []ending
+	calls   int
+}
+
+type ending struct {
+	proxy.Ending
+	done func(error)
+}
+
+// maxEndCalls bounds the calls with markers to one node at a time.
+const maxEndCalls = 8
+
+func newTransactionCalls(clk clock.Clock) *transactionCalls {
+	t := &transactionCalls{ends: map[int32]*endQueue{}}
+	t.init(clk)
+	return t
+}
+
+// transactionPartition returns the partition of __transaction_state that has a transactional id,
+// nil if there is no such topic.
+func (b *Broker) transactionPartition(img *metadata.Image, id string) *metadata.Partition {
+	t := img.Topics.At(txn.Topic)
+	if t == nil || len(t.Partitions) == 0 {
+		return nil
+	}
+	return t.Partitions[b.cfg.Transactions.PartitionOf(id, int32(len(t.Partitions)))]
+}
+
+// joinTimeout bounds how long a batch waits for the coordinator of its transaction, and joinPause
+// is the time between two attempts.
+const (
+	joinTimeout = 10 * time.Second
+	joinPause   = 50 * time.Millisecond
+)
+
+// callTimeout bounds one call between a coordinator and the leader of a partition. The node that
+// was called may hang, and another one have taken over. Calls are harmless if they come twice.
+const callTimeout = 3 * time.Second
+
+// JoinTransaction implements partition.ManagerConfig.Join. An error without a cause in the
+// transaction itself matches multiraft.ErrOverloaded: the batch is certainly not in the log, and
+// its client sends it again.
+func (b *Broker) JoinTransaction(req partition.JoinRequest, done func(number int64, err error)) {
+	if !b.txnCalls.start(func() { done(b.joinTransaction(req)) }) {
+		done(0, multiraft.ErrStopped)
+	}
+}
+
+func (b *Broker) joinTransaction(req partition.JoinRequest) (int64, error) {
+	ctx, cancel := clock.WithTimeout(b.txnCalls.ctx, b.cfg.Clock, joinTimeout)
+	defer cancel()
+	for {
+		number, err := b.joinOnce(ctx, &req)
+		if err == nil {
+			return number, nil
+		}
+		switch k := errorOf(err); k {
+		case kerr.NotCoordinator, kerr.CoordinatorNotAvailable, kerr.CoordinatorLoadInProgress, kerr.ConcurrentTransactions, kerr.RequestTimedOut:
+		case kerr.ProducerFenced:
+			return 0, fmt.Errorf("%w: %v", partition.ErrInvalidProducerEpoch, err)
+		default:
+			return 0, err
+		}
+		if clock.Sleep(ctx, b.cfg.Clock, joinPause) != nil {
+			return 0, fmt.Errorf("%w: the coordinator of transactional id %.100q does not answer: %v", multiraft.ErrOverloaded, req.ID, err)
+		}
+	}
+}
+
+func (b *Broker) joinOnce(ctx context.Context, req *partition.JoinRequest) (int64, error) {
+	p := b.transactionPartition(b.cfg.Cluster.Image(), req.ID)
+	if p == nil {
+		return 0, txn.ErrNotCoordinator
+	}
+	node, _ := b.cfg.Cluster.Leader(p.Group)
+	switch {
+	case node < 0:
+		return 0, txn.ErrNotCoordinator
+	case node == b.cfg.Cluster.NodeID():
+		return b.joinHere(ctx, req)
+	}
+	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, callTimeout)
+	defer cancel()
+	number, code, err := proxy.AskJoin(ctx, b.cfg.Forwarder, node, req)
+	if err != nil {
+		return 0, fmt.Errorf("%w: %v", txn.ErrNotCoordinator, err)
+	}
+	if k := kerr.TypedErrorForCode(code); k != nil {
+		return 0, k
+	}
+	return number, nil
+}
+
+func (b *Broker) joinHere(ctx context.Context, req *partition.JoinRequest) (int64, error) {
+	return wait(b, ctx, joinTimeout, func(done func(int64, error)) {
+		b.cfg.Transactions.Join(txn.JoinRequest{
+			ID: req.ID, ProducerID: req.ProducerID, Epoch: req.Epoch, Verify: !req.Add,
+			Partitions: []txn.Partition{{Topic: req.Topic, ID: req.TopicID, Index: req.Partition}},
+		}, done)
+	})
+}
+
+// handleJoin answers proxy.AskJoin.
+func (b *Broker) handleJoin(ctx context.Context, body []byte) ([]byte, error) {
+	req, err := proxy.DecodeJoin(body)
+	if err != nil || b.cfg.Transactions == nil {
+		return nil, errors.Join(err, errRequest)
+	}
+	number, err := b.joinHere(ctx, &req)
+	return proxy.EncodeJoined(number, codeOf(err)), nil
+}
+
+// partitionOfTransaction returns a partition to which a transaction has written, nil if the image
+// does not have it. A topic that was deleted and created again under the same name does not count.
+func partitionOfTransaction(img *metadata.Image, p txn.Partition) *metadata.Partition {
+	t := img.TopicsByID.At(p.ID)
+	if p.ID == (uuid.UUID{}) {
+		t = img.Topics.At(p.Topic)
+	}
+	if t == nil || int(p.Index) >= len(t.Partitions) {
+		return nil
+	}
+	return t.Partitions[p.Index]
+}
+
+// EndTransaction implements txn.Config.End.
+func (b *Broker) EndTransaction(p txn.Partition, e partition.Ending, done func(error)) {
+	at := partitionOfTransaction(b.cfg.Cluster.Image(), p)
+	if at == nil {
+		if !b.txnCalls.start(func() { done(b.confirmDeleted(p)) }) {
+			done(multiraft.ErrStopped)
+		}
+		return
+	}
+	raftGroup := at.Group
+	node, _ := b.cfg.Cluster.Leader(raftGroup)
+	switch {
+	case node < 0:
+		done(fmt.Errorf("%w: %s-%d has no leader at the moment", txn.ErrNotAvailable, p.Topic, p.Index))
+	case node == b.cfg.Cluster.NodeID():
+		b.endHere(raftGroup, e, done)
+	default:
+		b.sendEnding(node, ending{proxy.Ending{RaftGroup: raftGroup, Ending: e}, done})
+	}
+}
+
+// confirmDeleted returns nil if the cluster's current metadata has no such partition. This node's
+// image may be old.
+func (b *Broker) confirmDeleted(p txn.Partition) error {
+	ctx, cancel := clock.WithTimeout(b.txnCalls.ctx, b.cfg.Clock, b.cfg.RequestTimeout)
+	defer cancel()
+	img, err := b.cfg.Controller.Read(ctx)
+	if err != nil {
+		return err
+	}
+	if partitionOfTransaction(img, p) != nil {
+		return fmt.Errorf("%w: this node has just learnt of %s-%d", txn.ErrNotAvailable, p.Topic, p.Index)
+	}
+	return nil
+}
+
+// endHere ends a transaction in a partition that this node leads. In __consumer_offsets the groups'
+// coordinator ends it, because it must also apply or drop the transaction's offsets. If an
+// administrator ends a transaction that has already ended, endHere succeeds once a quorum has
+// confirmed that no transaction is open. With e.Before it reports partition.ErrTransaction instead.
+func (b *Broker) endHere(raftGroup uint64, e partition.Ending, done func(error)) {
+	ref, ok := b.cfg.Cluster.Image().Groups.Get(raftGroup)
+	if !ok || ref.Topic == nil {
+		done(partition.ErrUnknownPartition)
+		return
+	}
+	if ref.Topic.Name == group.Topic && b.cfg.Groups != nil {
+		b.cfg.Groups.EndTransaction(ref.Partition.Index, e, func(err error) {
+			if errors.Is(err, partition.ErrTransaction) && e.Before == 0 {
+				err = nil
+			}
+			done(err)
+		})
+		return
+	}
+	p, ok := b.cfg.Partitions.Replica(raftGroup)
+	if !ok {
+		done(partition.ErrUnknownPartition)
+		return
+	}
+	p.EndTransaction(0, e, func(_ int64, err error) {
+		if errors.Is(err, partition.ErrTransaction) && e.Before == 0 {
+			p.Barrier(done)
+			return
+		}
+		done(err)
+	})
+}
+
+// sendEnding sends a marker to another node, with others that wait for the same node.
+func (b *Broker) sendEnding(node int32, e ending) {
+	t := b.txnCalls
+	t.mu.Lock()
+	if t.closed {
+		t.mu.Unlock()
+		e.done(multiraft.ErrStopped)
+		return
+	}
+	q := t.ends[node]
+	if q == nil {
+		q = &endQueue{}
+		t.ends[node] = q
+	}
+	q.waiting = append(q.waiting, e)
+	if q.calls < maxEndCalls {
+		q.calls++
+		t.tasks.Go(func() { b.sendEndings(node, q) })
+	}
+	t.mu.Unlock()
+}
+
+func (b *Broker) sendEndings(node int32, q *endQueue) {
+	t := b.txnCalls
+	for {
+		t.mu.Lock()
+		n := min(len(q.waiting), proxy.MaxEndings)
+		if n == 0 {
+			q.calls--
+			t.mu.Unlock()
+			return
+		}
+		all := q.waiting[:n:n]
+		q.waiting = slices.Clone(q.waiting[n:])
+		t.mu.Unlock()
+		ask := make([]proxy.Ending, n)
+		for i := range all {
+			ask[i] = all[i].Ending
+		}
+		ctx, cancel := clock.WithTimeout(t.ctx, b.cfg.Clock, callTimeout)
+		codes, err := proxy.AskEnd(ctx, b.cfg.Forwarder, node, ask)
+		cancel()
+		for i := range all {
+			e := err
+			if err == nil && codes[i] != 0 {
+				e = kerr.TypedErrorForCode(codes[i])
+			}
+			all[i].done(e)
+		}
+	}
+}
+
+// handleEnd answers proxy.AskEnd.
+func (b *Broker) handleEnd(ctx context.Context, body []byte) ([]byte, error) {
+	all, err := proxy.DecodeEndings(body)
+	if err != nil {
+		return nil, err
+	}
+	outcomes := make([]future[struct{}], len(all))
+	for i := range all {
+		b.endHere(all[i].RaftGroup, all[i].Ending, func(err error) { outcomes[i].set(struct{}{}, err) })
+	}
+	// Those that can't be told in time are sent again, and must not keep the others from being
+	// told.
+	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, callTimeout*2/3)
+	defer cancel()
+	codes := make([]int16, len(all))
+	for i := range outcomes {
+		_, err := outcomes[i].await(b, ctx, callTimeout)
+		codes[i] = codeOf(err)
+	}
+	return proxy.EncodeEnded(codes), nil
+}
+
+// fromTransactionCoordinator forwards a request about a transactional id to the coordinator if that
+// is necessary, and returns the answer. If answer is nil, this node must answer: with err if that
+// is set, otherwise from its own coordinator.
+func (b *Broker) fromTransactionCoordinator(ctx context.Context, rc *RequestContext, may permit, id string, req kmsg.Request) (answer kmsg.Response, err error) {
+	if b.cfg.Transactions == nil {
+		return nil, txn.ErrNotAvailable
+	}
+	return b.fromLeader(ctx, rc, may, b.transactionPartition(b.cfg.Cluster.Image(), id), b.cfg.RequestTimeout, req)
+}
+
+// errStopping ends a connection without an answer, and without a line in the log.
+var errStopping = fmt.Errorf("this node stops, and the client finds another one at the same address: %w", net.ErrClosed)
+
+// versionsOfJava26 has the highest versions that Java's producer 2.6 sends, by API key: of
+// FindCoordinator, and of the requests of transactions.
+var versionsOfJava26 = map[int16]int16{10: 3, 22: 3, 24: 1, 25: 1, 26: 1, 28: 3}
+
+// leaveUnanswered closes a producer's connection without an answer, in one-address mode, if this
+// node is stopping and the answer would make the producer look for the coordinator. The connection
+// would end right after that answer. Java producers before 2.7 that see only one broker do not
+// notice this, and wait for ever (KAFKA-10520). Without an answer they connect again. Later
+// versions are answered, because franz-go gives up if a connection's first request gets no answer.
+func (b *Broker) leaveUnanswered(rc *RequestContext, err error) {
+	if last, ok := versionsOfJava26[rc.Key]; !ok || rc.Version > last {
+		return
+	}
+	if k := errorOf(err); !rc.Mode.OneAddress || k != kerr.NotCoordinator && k != kerr.CoordinatorNotAvailable {
+		return
+	}
+	select {
+	case <-b.draining.ch:
+		rc.unanswered = true
+	default:
+	}
+}
+
+// fencedSince returns the error for a fenced producer: PRODUCER_FENCED from a version on, which
+// older clients do not know.
+func fencedSince(rc *RequestContext, version int16, err error) error {
+	if errors.Is(err, txn.ErrFenced) && rc.Version < version {
+		return kerr.InvalidProducerEpoch
+	}
+	return err
+}

@@ -1,0 +1,122 @@
+package capacity
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+)
+
+// Adaptive has a limit for each key on the bytes of produced batches in flight: a key is a
+// partition, or a node that batches are forwarded to. While a batch waits for capacity its
+// connection is not read, so that TCP holds the client back. Refusing the batch would be worse: a
+// client with several requests in flight would send it again behind those that were taken.
+//
+// A limit follows the time that batches take, because an accepted batch must be answered long
+// before its client gives up, on a slow disk as on a fast one. It is halved when a batch takes
+// longer than slowBatch, and grows while batches are written in less than quickBatch and others
+// wait. A batch that fails soon does not make it grow: many fail because the node is overloaded.
+type Adaptive struct {
+	clk                clock.Clock
+	start, least, most int64
+	shards             [16]shard
+}
+
+type shard struct {
+	mu     sync.Mutex
+	limits map[uint64]*keyLimit
+}
+
+// keyLimit is the limit of one key. It exists while a batch holds bytes of it or waits for them.
+type keyLimit struct {
+	Limit
+	halved time.Time // guarded by Limit.mu
+	refs   int       // guarded by its shard's mu
+}
+
+const (
+	slowBatch  = 2 * time.Second
+	quickBatch = 500 * time.Millisecond
+)
+
+// NewAdaptive returns limits that begin at start bytes and stay between least and most.
+func NewAdaptive(clk clock.Clock, start, least, most int64) *Adaptive {
+	a := &Adaptive{clk: clk, start: min(start, most), least: min(least, most), most: most}
+	for i := range a.shards {
+		a.shards[i].limits = map[uint64]*keyLimit{}
+	}
+	return a
+}
+
+// Share is the part of a key's limit that one batch holds. It must be released.
+type Share struct {
+	of  *Adaptive
+	l   *keyLimit
+	key uint64
+	n   int64
+}
+
+func (a *Adaptive) shard(key uint64) *shard { return &a.shards[key%uint64(len(a.shards))] }
+
+func (a *Adaptive) share(key uint64, n int64) Share {
+	s := a.shard(key)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l := s.limits[key]
+	if l == nil {
+		l = &keyLimit{Limit: Limit{clk: a.clk, limit: a.start}}
+		s.limits[key] = l
+	}
+	l.refs++
+	return Share{a, l, key, n}
+}
+
+func (s Share) unref() {
+	sh := s.of.shard(s.key)
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	if s.l.refs--; s.l.refs == 0 {
+		delete(sh.limits, s.key)
+	}
+}
+
+// Acquire takes n bytes of a key's limit. It waits in line for them until the timeout or the end of
+// ctx, and returns false if it did not get them. timeout is called only if there is something to
+// wait for.
+func (a *Adaptive) Acquire(ctx context.Context, key uint64, n int64, timeout func() time.Duration) (Share, bool) {
+	s := a.share(key, n)
+	if s.l.TryAcquire(n) || s.l.Acquire(ctx, n, timeout(), nil) {
+		return s, true
+	}
+	s.unref()
+	return Share{}, false
+}
+
+// Add takes n bytes even beyond the limit, for a batch that has waited before.
+func (a *Adaptive) Add(key uint64, n int64) Share {
+	s := a.share(key, n)
+	s.l.Add(n)
+	return s
+}
+
+// Release gives the bytes back. took is how long the batch was in flight, and written says whether
+// it succeeded.
+func (s Share) Release(took time.Duration, written bool) {
+	a, l := s.of, s.l
+	l.mu.Lock()
+	l.used -= s.n
+	switch {
+	case took > slowBatch:
+		// Batches that were in flight together are slow for the same reason: they halve the limit
+		// once.
+		if now := a.clk.Now(); now.Sub(l.halved) > took {
+			l.limit, l.halved = max(l.limit/2, a.least), now
+		}
+	case written && took < quickBatch && l.queue.Len() > 0:
+		l.limit = min(l.limit+s.n, a.most)
+	}
+	l.grantLocked()
+	l.mu.Unlock()
+	s.unref()
+}

@@ -1,0 +1,116 @@
+package proxy
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+)
+
+// Batch is one produced batch on its way to the node that leads its partition.
+type Batch struct {
+	RaftGroup uint64
+	Epoch     int32 // of the leader that it is for
+	// Conn and Incarnation name its route on the node that forwards it.
+	Conn        uint64
+	Incarnation uint32
+	// Transaction is nil for a plain batch.
+	Transaction *partition.Transaction
+	Records     []byte
+}
+
+const batchHeader = 1 + 8 + 4 + 8 + 4
+
+// transactional is the format of a batch that belongs to a transaction. It is sent only once there
+// are transactions, and then all nodes know it.
+const transactional = 2
+
+// encode writes, big endian: format, Raft group, leader epoch, connection, incarnation of the
+// route; for a transaction 1 if the partition joins it, and the transactional id; records.
+//
+// The records are copied. The stream may keep them after the client was answered, and they would
+// keep the whole request in memory, which no limit counts any more.
+func (f *Batch) encode() []byte {
+	size, kind := batchHeader, byte(format)
+	if f.Transaction != nil {
+		size, kind = size+3+len(f.Transaction.ID), transactional
+	}
+	b := make([]byte, 0, size)
+	b = append(b, kind)
+	b = binary.BigEndian.AppendUint64(b, f.RaftGroup)
+	b = binary.BigEndian.AppendUint32(b, uint32(f.Epoch))
+	b = binary.BigEndian.AppendUint64(b, f.Conn)
+	b = binary.BigEndian.AppendUint32(b, f.Incarnation)
+	if t := f.Transaction; t != nil {
+		joins := byte(0)
+		if t.Joins {
+			joins = 1
+		}
+		b = appendText(append(b, joins), t.ID)
+	}
+	return bytes.Join([][]byte{b, f.Records}, nil) // unlike make, Join does not clear the memory first
+}
+
+func decodeBatch(b []byte) (f Batch, err error) {
+	if len(b) < batchHeader || b[0] != format && b[0] != transactional {
+		return f, errMalformed
+	}
+	f.RaftGroup = binary.BigEndian.Uint64(b[1:])
+	f.Epoch = int32(binary.BigEndian.Uint32(b[9:]))
+	f.Conn = binary.BigEndian.Uint64(b[13:])
+	f.Incarnation = binary.BigEndian.Uint32(b[21:])
+	rest := b[batchHeader:]
+	if b[0] == transactional {
+		if len(rest) == 0 || rest[0] > 1 {
+			return f, errMalformed
+		}
+		f.Transaction = &partition.Transaction{Joins: rest[0] == 1}
+		if f.Transaction.ID, rest, err = takeText(rest[1:]); err != nil {
+			return f, err
+		}
+	}
+	f.Records = rest
+	return f, nil
+}
+
+// Forward sends a batch to the node that leads its partition: one hop, in the order of the calls.
+// It is never repeated from here, because a batch that is sent again would overtake those behind it
+// (docs/internals/raft.md, rule 21). done is called exactly once and must not block.
+func Forward(to Forwarder, node int32, batch *Batch, done func(Outcome)) {
+	to.Forward(node, MethodProduce, batch.encode(), func(body []byte, err error) {
+		if err != nil {
+			done(notForwarded(node, err))
+			return
+		}
+		o, err := decodeOutcome(body)
+		if err != nil {
+			o = notForwarded(node, fmt.Errorf("%w: %w", transport.ErrUnknownOutcome, err))
+		}
+		done(o)
+	})
+}
+
+// notForwarded is the outcome of a batch if the stream to the leader's node failed, and not the
+// leader.
+func notForwarded(node int32, err error) Outcome {
+	var remote *transport.RemoteError
+	k := kerr.RequestTimedOut // the batch may have been written
+	switch {
+	case errors.Is(err, transport.ErrUnknownOutcome), errors.As(err, &remote):
+	case errors.Is(err, transport.ErrOverloaded): // these two come together with ErrNotSent
+		k = kerr.NotEnoughReplicas
+	case errors.Is(err, transport.ErrTooLarge):
+		k = kerr.MessageTooLarge
+	case errors.Is(err, transport.ErrNotSent), errors.Is(err, transport.ErrPeerDown), errors.Is(err, transport.ErrPeerUnknown),
+		errors.Is(err, transport.ErrClosed):
+		k = kerr.NotLeaderForPartition
+	}
+	o := Refused(k)
+	o.Message, o.BreaksRoute = fmt.Sprintf("forwarding to node %d, which leads the partition: %v", node, err), true
+	return o
+}

@@ -1,0 +1,125 @@
+package proxy
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// A route fails the batches after a failed batch until the failure is answered. Batches that the
+// client sent before it read that answer may arrive later still:
+//
+//  1. An idempotent producer sends the batches 1 and 2. Batch 1 fails, and its error is answered.
+//  2. The route has ended, so that batch 2, which was in the socket, begins a new one and reaches
+//     the partition.
+//  3. A partition that knows the producer refuses batch 2 as out of order. One that does not
+//     refuses it only once. If all this happens again, it writes batch 2 and never takes batch 1.
+//
+// So a connection records the gap that a failed batch leaves in its producer's sequence. Until that
+// batch comes again, or the producer's epoch changes, no later one passes.
+//
+// The client may send the batch again on another connection, to another node. A gap that is left
+// here must not block the producer if this node leads later. So the gap is closed once the
+// partition has the batch.
+//
+// Time alone closes no gap: a quota or a slow partition can keep a batch in the socket for any
+// time. But a gap that is older than gapAge moves to the next batch that it blocks, so that this
+// batch passes when it comes again.
+
+// gapAge is below the time that clients allow for a delivery.
+const gapAge = 5 * time.Second
+
+// maxGaps bounds the gaps of one connection. Beyond it the partition's own checks remain.
+const maxGaps = 4096
+
+// Sequence is the place of a batch among those of its producer. Producer is -1 if the producer is
+// not idempotent.
+type Sequence struct {
+	Producer int64
+	Epoch    int16
+	Base     int32
+}
+
+// SequenceOf reads the sequence of a batch. A batch that can't be read has none; the partition will
+// refuse it.
+func SequenceOf(records []byte) Sequence {
+	h, err := record.ParseHeader(records)
+	if err != nil || h.ProducerID < 0 {
+		return Sequence{Producer: -1}
+	}
+	return Sequence{h.ProducerID, h.ProducerEpoch, h.BaseSequence}
+}
+
+// Before says whether s comes before t. Sequences wrap at 2^31.
+func (s Sequence) Before(t Sequence) bool {
+	d := (t.Base - s.Base) & math.MaxInt32
+	return d != 0 && d < 1<<30
+}
+
+type gapKey struct {
+	raftGroup uint64
+	producer  int64
+}
+
+type gap struct {
+	Sequence
+	since time.Time
+}
+
+func (g gap) expired(now time.Time) bool { return now.Sub(g.since) >= gapAge }
+
+// RecordGap records that a batch failed through no fault of its own. Of several batches of a
+// producer the first counts.
+func (rs *Routes) RecordGap(raftGroup uint64, s Sequence) {
+	if s.Producer < 0 {
+		return
+	}
+	k, now := gapKey{raftGroup, s.Producer}, rs.Clock.Now()
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if g, ok := rs.gaps[k]; ok && !g.expired(now) && g.Epoch == s.Epoch && !s.Before(g.Sequence) {
+		return
+	} else if !ok && len(rs.gaps) >= maxGaps && !rs.dropExpiredLocked(now) {
+		return
+	}
+	if rs.gaps == nil {
+		rs.gaps = map[gapKey]gap{}
+	}
+	rs.gaps[k] = gap{s, now}
+}
+
+// Blocked returns why a batch must not pass: one before it failed and has not come again. It
+// returns "" if the batch may pass. written says whether the partition is known to have a batch.
+// RecordGap must follow for a batch that is blocked.
+func (rs *Routes) Blocked(raftGroup uint64, s Sequence, written func(Sequence) bool) (reason string) {
+	if s.Producer < 0 {
+		return ""
+	}
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if len(rs.gaps) == 0 {
+		return ""
+	}
+	k := gapKey{raftGroup, s.Producer}
+	g, ok := rs.gaps[k]
+	if !ok {
+		return ""
+	}
+	if s.Epoch != g.Epoch || !g.Before(s) || written(g.Sequence) {
+		delete(rs.gaps, k)
+		return ""
+	}
+	return fmt.Sprintf("an earlier batch, with sequence %d, failed on this connection and has not been sent again", g.Base)
+}
+
+// dropExpiredLocked drops the gaps that have expired, and says whether another one may be recorded.
+func (rs *Routes) dropExpiredLocked(now time.Time) bool {
+	for k, g := range rs.gaps {
+		if g.expired(now) {
+			delete(rs.gaps, k)
+		}
+	}
+	return len(rs.gaps) < maxGaps
+}

@@ -1,0 +1,132 @@
+// Package proxy carries the requests of this node's clients to the nodes that can answer them, and
+// keeps produced batches in order on the way.
+//
+// There are two ways:
+//   - A produced batch goes to the node that leads its partition, over the ordered stream between
+//     nodes (Forward, Receiver). Routes keeps the batches of a connection in order, and Outcome is
+//     the answer.
+//   - Any other request goes as it is to a node that answers it as if a client had connected there
+//     (Ask, DecodeAsked). It never goes a second hop.
+package proxy
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// The broker's methods on the streams between nodes.
+const (
+	// MethodProduce is one batch on the ordered forward stream.
+	MethodProduce uint16 = 0x0b00
+	// MethodRequest is a whole Kafka request on behalf of a client.
+	MethodRequest uint16 = 0x0b01
+	// MethodRequestAs is MethodRequest with the client's id and address before it. Consumer groups
+	// tell their members apart by these.
+	MethodRequestAs uint16 = 0x0b02
+	// MethodRequestFor is MethodRequestAs with the client's principal as well. A consumer group's
+	// answer to a member depends on the member's permissions. The method is sent only while ACLs
+	// are enforced, and then all nodes know it.
+	MethodRequestFor uint16 = 0x0b04
+	// MethodReadable asks a node which of its replicas can serve consumers.
+	MethodReadable uint16 = 0x0b03
+	// MethodJoin asks the coordinator of a transactional id about a producer's transaction, and
+	// MethodEnd has partitions end transactions. They are sent only once there are transactions,
+	// and then all nodes know them.
+	MethodJoin uint16 = 0x0b05
+	MethodEnd  uint16 = 0x0b06
+	// MethodConsole is a whole Kafka request of a user of the console. The node that answers checks
+	// the user's permissions. Nodes since transport.ConsoleVersion know it.
+	MethodConsole uint16 = 0x0b07
+	// MethodShares asks partitions about their state of a share group. It is sent only once there
+	// are share groups, and then all nodes know it.
+	MethodShares uint16 = 0x0b08
+)
+
+// Forwarder reaches other nodes; transport.Client is one.
+type Forwarder interface {
+	// PeerVersion returns the version of the protocol to use with a node, 0 while it is not
+	// connected.
+	PeerVersion(node int32) uint32
+	// Call asks a node and waits for its answer.
+	Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error)
+	// Forward sends one request of the ordered stream to a node: the node handles them in the order
+	// of the calls. It does not block; done is called exactly once, from anywhere, and must not
+	// block. No request is sent between one that was not and the call of its done. body must not be
+	// changed afterwards.
+	Forward(node int32, method uint16, body []byte, done func(body []byte, err error))
+}
+
+// Client is the client that a request is sent for.
+type Client struct {
+	ID, Host  string
+	Principal string // empty if it does not matter
+}
+
+// Ask sends req to a node and returns its answer, whose shape the caller knows. client is nil where
+// the client's identity does not matter.
+func Ask(ctx context.Context, to Forwarder, node int32, client *Client, req kmsg.Request, shape *wire.Shape) (kmsg.Response, error) {
+	method, body := MethodRequest, []byte(nil)
+	if client != nil {
+		method, body = MethodRequestAs, appendText(appendText(nil, client.ID), client.Host)
+		if client.Principal != "" {
+			method, body = MethodRequestFor, appendText(body, client.Principal)
+		}
+	}
+	body = binary.BigEndian.AppendUint16(body, uint16(req.Key()))
+	body = binary.BigEndian.AppendUint16(body, uint16(req.GetVersion()))
+	answer, err := to.Call(ctx, node, method, req.AppendTo(body))
+	if err != nil {
+		return nil, fmt.Errorf("asking node %d: %w", node, err)
+	}
+	resp := req.ResponseKind()
+	resp.SetVersion(req.GetVersion())
+	if err := DecodeAnswer(resp, shape, answer); err != nil {
+		return nil, fmt.Errorf("answer of node %d: %w", node, err)
+	}
+	return resp, nil
+}
+
+// DecodeAnswer decodes the answer of another node. It is walked first, like a request, so that no
+// node can make this one run out of memory.
+func DecodeAnswer(resp kmsg.Response, shape *wire.Shape, b []byte) error {
+	if _, _, err := shape.WalkAnswer(resp.GetVersion(), resp.IsFlexible(), b); err != nil {
+		return err
+	}
+	return resp.ReadFrom(b)
+}
+
+// Asked is a request that another node sent with Ask.
+type Asked struct {
+	Client       *Client // nil if the node did not say
+	Key, Version int16
+	Body         []byte
+}
+
+// DecodeAsked decodes a request that came by one of the MethodRequest methods, up to its body.
+func DecodeAsked(method uint16, body []byte) (a Asked, err error) {
+	if method == MethodRequestAs || method == MethodRequestFor {
+		a.Client = &Client{}
+		if a.Client.ID, body, err = takeText(body); err != nil {
+			return a, err
+		}
+		if a.Client.Host, body, err = takeText(body); err != nil {
+			return a, err
+		}
+		if method == MethodRequestFor {
+			if a.Client.Principal, body, err = takeText(body); err != nil {
+				return a, err
+			}
+		}
+	}
+	if len(body) < 4 {
+		return a, errMalformed
+	}
+	a.Key, a.Version = int16(binary.BigEndian.Uint16(body)), int16(binary.BigEndian.Uint16(body[2:]))
+	a.Body = body[4:]
+	return a, nil
+}

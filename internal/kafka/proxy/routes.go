@@ -1,0 +1,232 @@
+package proxy
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+)
+
+// Routes keeps the produced batches of one connection in order, for each partition
+// (docs/internals/raft.md, rule 21): batches go one way, to one leader of one term, and none
+// overtakes another. It is used by both of the connection's goroutines, and by the goroutine that
+// completes a batch.
+//
+// A batch fails in one of two ways:
+//   - It did not get through, because its leader is gone or has no capacity, and is certainly not
+//     in the log. It will be sent again when its request is finished. The client's next request
+//     waits until then: the connection is not read.
+//   - It failed for good. The batches after it fail too, until every batch on the route is
+//     answered. A client that never pauses always has a batch on the route. So after failureAge
+//     its next batch waits until the route has ended, and begins a new one.
+//
+// Clock and Incarnations must be set.
+type Routes struct {
+	Clock        clock.Clock
+	Incarnations *Incarnations
+
+	// forwarding is held from the check of a batch's route until the stream has the batch. It is
+	// taken before mu.
+	forwarding sync.Mutex
+
+	mu     sync.Mutex
+	routes map[uint64]*route // by Raft group, whose ids are never used again; nil before the first
+	gaps   map[gapKey]gap
+	// pipelined: a batch came while another was in flight to its partition.
+	pipelined bool
+	// redirected has the leader that the client was last sent to, by Raft group.
+	redirected map[uint64]Leader
+}
+
+// route is the state of a connection's batches to one partition, while any is in flight.
+type route struct {
+	outstanding int
+	broken      bool      // a batch did not get through
+	failed      bool      // a batch failed for good
+	told        time.Time // when the client was first told of that; zero before
+	leader      Leader
+	// incarnation tells the leader's node this route from the next one to the same partition.
+	incarnation uint32
+	// settled is closed when the route fails or ends; nil if no batch waits for that.
+	settled chan struct{}
+}
+
+// failureAge is how long a route fails new batches after the client was told of a failure.
+const failureAge = time.Second
+
+func (r *route) wait() <-chan struct{} {
+	if r.settled == nil {
+		r.settled = make(chan struct{})
+	}
+	return r.settled
+}
+
+func (r *route) settle() {
+	if r.settled != nil {
+		close(r.settled)
+		r.settled = nil
+	}
+}
+
+// Incarnations numbers the routes of a node.
+type Incarnations struct{ n atomic.Uint64 }
+
+// Next returns a number that no other route has.
+func (i *Incarnations) Next() uint32 { return uint32(i.n.Add(1)) }
+
+// Enter adds a batch to the route of its partition, to the given leader. It has one of three
+// results:
+//   - wait is not nil: the batch was not added, because one before it did not get through, or is in
+//     flight to another leader, or failed long ago. The caller calls Enter again when wait is
+//     closed.
+//   - ok is false: the batch was added, and must fail because one before it failed for good.
+//   - ok is true: the batch was added, and may be sent.
+//
+// Leave must follow for every batch that was added.
+func (rs *Routes) Enter(raftGroup uint64, leader Leader) (incarnation uint32, ok bool, wait <-chan struct{}) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r := rs.routeLocked(raftGroup, leader)
+	if !r.failed && (r.broken || r.leader != leader) {
+		return 0, false, r.wait()
+	}
+	if !r.told.IsZero() && rs.Clock.Now().Sub(r.told) >= failureAge {
+		return 0, false, r.wait()
+	}
+	r.outstanding++
+	rs.pipelined = rs.pipelined || r.outstanding > 1
+	return r.incarnation, !r.failed, nil
+}
+
+func (rs *Routes) routeLocked(raftGroup uint64, leader Leader) *route {
+	r := rs.routes[raftGroup]
+	if r == nil {
+		if rs.routes == nil {
+			rs.routes = map[uint64]*route{}
+		}
+		r = &route{leader: leader, incarnation: rs.Incarnations.Next()}
+		rs.routes[raftGroup] = r
+	}
+	return r
+}
+
+// EnterLate adds a batch that could not wait any longer. It must fail.
+func (rs *Routes) EnterLate(raftGroup uint64) (incarnation uint32) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r := rs.routeLocked(raftGroup, NoLeader)
+	r.outstanding++
+	return r.incarnation
+}
+
+// Forward is the function Forward for a batch on a route. A batch before it may have failed since
+// Enter, for example during the wait for capacity. Then this batch fails too, and is not sent.
+//
+// A Forwarder sends nothing until it has reported a request that was not sent. So the report of a
+// failure waits for a later batch that has passed the check, and the Forwarder refuses that batch.
+func (rs *Routes) Forward(to Forwarder, node int32, batch *Batch, done func(Outcome)) {
+	rs.forwarding.Lock()
+	defer rs.forwarding.Unlock()
+	if rs.Broken(batch.RaftGroup, batch.Incarnation) {
+		o := Refused(kerr.NotLeaderForPartition)
+		o.Message, o.BreaksRoute = "an earlier batch on this connection failed", true
+		done(o)
+		return
+	}
+	raftGroup, incarnation := batch.RaftGroup, batch.Incarnation
+	var sent atomic.Bool // while it is false, this call holds the lock
+	defer sent.Store(true)
+	Forward(to, node, batch, func(o Outcome) {
+		if o.BreaksRoute {
+			rs.Break(raftGroup, incarnation, !o.Resendable())
+			if sent.Load() {
+				rs.forwarding.Lock()
+				defer rs.forwarding.Unlock()
+			}
+		}
+		done(o)
+	})
+}
+
+// Broken says whether a batch of this incarnation of the route did not get through.
+func (rs *Routes) Broken(raftGroup uint64, incarnation uint32) bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r := rs.routes[raftGroup]
+	return r != nil && r.incarnation == incarnation && r.broken
+}
+
+// Break marks the route of a batch that did not get through. forGood says that the batch will not
+// be sent again from here. A later incarnation of the route is left as it is.
+func (rs *Routes) Break(raftGroup uint64, incarnation uint32, forGood bool) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if r := rs.routes[raftGroup]; r != nil && r.incarnation == incarnation {
+		if r.broken = true; forGood {
+			r.failed = true
+			r.settle()
+		}
+	}
+}
+
+// Fail marks the route of a batch whose client is told of a failure that was not the batch's own
+// fault.
+func (rs *Routes) Fail(raftGroup uint64) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if r := rs.routes[raftGroup]; r != nil {
+		if r.failed = true; r.told.IsZero() {
+			r.told = rs.Clock.Now()
+		}
+		r.settle()
+	}
+}
+
+// Failed says whether a batch on the route failed for good.
+func (rs *Routes) Failed(raftGroup uint64) bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r := rs.routes[raftGroup]
+	return r != nil && r.failed
+}
+
+// maxRedirected bounds the redirects that a connection remembers. Beyond it batches are forwarded.
+const maxRedirected = 4096
+
+// Redirect says whether a batch without a sequence is refused, so that the client sends it to the
+// leader. It is not refused if the client has sent a batch before the last one to the same
+// partition was answered. But after one refusal all batches for that leader are refused, because a
+// forwarded batch would overtake the retry. old is the result of LeaderChanges.Old.
+func (rs *Routes) Redirect(raftGroup uint64, leader Leader, old bool) bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	told, ok := rs.redirected[raftGroup]
+	if ok && told == leader {
+		return true
+	}
+	if !old || rs.pipelined || !ok && len(rs.redirected) >= maxRedirected {
+		return false
+	}
+	if rs.redirected == nil {
+		rs.redirected = map[uint64]Leader{}
+	}
+	rs.redirected[raftGroup] = leader
+	return true
+}
+
+// Leave takes a batch off its route, when its answer is on its way to the client.
+func (rs *Routes) Leave(raftGroup uint64) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r := rs.routes[raftGroup]
+	if r == nil {
+		return
+	}
+	if r.outstanding--; r.outstanding <= 0 {
+		delete(rs.routes, raftGroup)
+		r.settle()
+	}
+}

@@ -1,0 +1,175 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"net"
+	"path/filepath"
+	"runtime"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/kafka/payload"
+)
+
+// fromFiles answers each request with parts.
+type fromFiles struct {
+	*echo
+	parts []payload.Part
+}
+
+func (f *fromFiles) Connect(auth.Connection) (Login, Begin, func(context.Context), func()) {
+	begin := func(context.Context, int16, int16, []byte) (Finish, bool, error) {
+		return func(context.Context) ([]payload.Part, func(), error) { return f.parts, func() { f.freed.Add(1) }, nil }, false, nil
+	}
+	return nil, begin, nil, func() { f.closed.Add(1) }
+}
+
+// plain hides the socket of a connection, as TLS does.
+type plain struct{ net.Conn }
+
+// Answers whose parts are in files and in memory arrive complete and in order: from the kernel, and
+// copied where it can't send the file or the socket. A client that reads late gets the rest when it
+// reads.
+func TestAnswersFromFiles(t *testing.T) {
+	data := make([]byte, 9<<20)
+	rng := rand.NewChaCha8([32]byte{1})
+	_, _ = rng.Read(data)
+	for name, fsys := range map[string]vfs.FS{"disk": vfs.OS{}, "memory": vfs.NewMem(1)} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			if err := fsys.MkdirAll(dir); err != nil {
+				t.Fatal(err)
+			}
+			f, err := fsys.Create(filepath.Join(dir, "f"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer f.Close()
+			if _, err := f.WriteAt(data, 0); err != nil {
+				t.Fatal(err)
+			}
+			h := &fromFiles{echo: newEcho(), parts: []payload.Part{
+				{Bytes: []byte("begin")}, {File: f, Off: 3, Size: 8 << 20}, {File: f, Off: 11, Size: 5}, {Bytes: []byte("mid")}, {Bytes: []byte("dle")},
+				{File: f, Off: 1 << 20, Size: 100 << 10}, {Bytes: []byte("end")},
+			}}
+			want := bytes.Join([][]byte{[]byte("begin"), data[3 : 3+8<<20], data[11:16], []byte("middle"), data[1<<20 : 1<<20+100<<10], []byte("end")}, nil)
+			s := start(t, h, nil)
+			nc := dial(t, s)
+			for i := range int32(3) {
+				send(t, nc, request(7, i, nil))
+			}
+			for i := range int32(3) {
+				if corr, got := answer(t, nc); corr != i || !bytes.Equal(got, want) {
+					t.Fatalf("answer %d: %d bytes, want %d", corr, len(got), len(want))
+				}
+			}
+			until(t, "the answers are released", func() bool { return h.freed.Load() == 3 })
+
+			ours, theirs := net.Pipe()
+			defer ours.Close()
+			defer theirs.Close()
+			var out output
+			out.init(s, plain{ours}, nil)
+			sent := make(chan error, 1)
+			go func() { sent <- out.answer(1, h.parts) }()
+			got := make([]byte, 8+len(want))
+			if _, err := io.ReadFull(theirs, got); err != nil || !bytes.Equal(got[8:], want) {
+				t.Fatalf("without a socket: %v", err)
+			}
+			if err := <-sent; err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+}
+
+// If a file is shorter than the answer says, the client must not take what comes next for the rest
+// of it.
+func TestAnAnswerFromATruncatedFileEndsTheConnection(t *testing.T) {
+	f, err := vfs.OS{}.Create(filepath.Join(t.TempDir(), "f"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if _, err := f.WriteAt(make([]byte, 10000), 0); err != nil {
+		t.Fatal(err)
+	}
+	s := start(t, &fromFiles{echo: newEcho(), parts: []payload.Part{{File: f, Size: 20000}}}, nil)
+	nc := dial(t, s)
+	send(t, nc, request(7, 1, nil))
+	got, err := io.ReadAll(nc)
+	if !errors.Is(err, syscall.ECONNRESET) || len(got) != 8+10000 || binary.BigEndian.Uint32(got) != 20004 {
+		t.Fatalf("%d bytes, %v", len(got), err)
+	}
+}
+
+// Bytes in a file are not counted as memory that a slow client holds.
+func TestAnswersFromFilesHoldNoMemory(t *testing.T) {
+	f, err := vfs.OS{}.Create(filepath.Join(t.TempDir(), "f"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	const size = 64 << 20
+	if err := f.Truncate(size); err != nil {
+		t.Fatal(err)
+	}
+	var most atomic.Int64
+	h := &fromFiles{echo: newEcho(), parts: []payload.Part{{Bytes: make([]byte, 100)}, {File: f, Size: size}}}
+	s := start(t, h, func(c *Config) { c.MaxResponseBytes = 1 << 20 })
+	nc := dial(t, s)
+	send(t, nc, append(request(7, 1, nil), request(7, 2, nil)...))
+	until(t, "the answer is on its way", func() bool { most.Store(max(most.Load(), s.responses.Load())); return most.Load() > 0 })
+	for range 2 {
+		if _, got := answer(t, nc); len(got) != 100+size {
+			t.Fatalf("%d bytes", len(got))
+		}
+		most.Store(max(most.Load(), s.responses.Load()))
+	}
+	if n := most.Load(); n > 200 {
+		t.Errorf("%d bytes of memory were counted", n)
+	}
+}
+
+// sink is a connection whose client reads everything at once.
+type sink struct{ net.Conn }
+
+func (sink) Write(b []byte) (int, error)      { return len(b), nil }
+func (sink) SetWriteDeadline(time.Time) error { return nil }
+
+// An idle connection holds no memory for the parts of its last answer, however many they were.
+func TestIdleConnectionsForgetLargeAnswers(t *testing.T) {
+	s := start(t, newEcho(), nil)
+	parts := make([]payload.Part, 10_000)
+	for i := range parts {
+		parts[i].Bytes = []byte("part")
+	}
+	heap := func() int64 {
+		runtime.GC()
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	outs := make([]output, 50)
+	before := heap()
+	for i := range outs {
+		outs[i].init(s, sink{}, nil)
+		if err := outs[i].answer(1, parts); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if held := (heap() - before) / int64(len(outs)); held > 10_000 {
+		t.Errorf("a connection holds %d bytes", held)
+	}
+	runtime.KeepAlive(outs)
+	runtime.KeepAlive(parts)
+}

@@ -1,0 +1,303 @@
+package server
+
+import (
+	"bufio"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/kafka/payload"
+)
+
+// secured is the TLS layer of a connection, between the parts that read and write frames and the
+// socket.
+type secured struct {
+	*tls.Conn
+	below *ciphertext
+}
+
+func newSecured(o *output, socket net.Conn, cfg *tls.Config) *secured {
+	below := &ciphertext{Conn: socket, o: o}
+	return &secured{Conn: tls.Server(below, cfg), below: below}
+}
+
+// firstRead is how much of a client's first bytes is read before they are known to be TLS.
+const firstRead = 1 << 10
+
+// errPlaintext says that a client does not speak TLS. The connection ends without an alert, because
+// a Java client reads that as a frame of several hundred megabytes (KAFKA-4090).
+var errPlaintext = errors.New("the client does not speak TLS, and this listener does: set the client's security.protocol to SSL or SASL_SSL, or connect it to another listener")
+
+// handshake waits for the client's first bytes, and makes the TLS connection.
+func (c *conn) handshake() error {
+	t, s := c.tls, c.s
+	c.setDeadline(time.Now().Add(min(s.cfg.IdleTimeout, s.cfg.FirstTimeout)))
+	first := make([]byte, firstRead)
+	n, err := t.below.Conn.Read(first)
+	if n == 0 {
+		if errors.Is(err, os.ErrDeadlineExceeded) && !c.draining.Load() {
+			return &cutError{cutSilent, err}
+		}
+		return err
+	}
+	if first[0] != recordHandshake {
+		s.metrics.badRequests.Inc()
+		return &cutError{cutTLS, errPlaintext}
+	}
+	t.below.first = first[:n]
+	c.setDeadline(time.Now().Add(s.cfg.IOTimeout))
+	t.below.begin(time.Now().Add(s.cfg.IOTimeout), false)
+	if err := t.Handshake(); err != nil {
+		if c.draining.Load() || errors.Is(err, io.EOF) {
+			return err
+		}
+		var theirs *net.OpError // the client refuses this node, or a time limit was exceeded
+		if errors.As(err, &theirs) {
+			return &cutError{cutTLS, s.explain(err)}
+		}
+		return c.refuse(s.explain(err))
+	}
+	c.deadline = time.Time{}
+	return nil
+}
+
+// refuse returns the error that ends the connection of a client because of its certificate.
+func (c *conn) refuse(why error) error {
+	if c.s.cfg.Refused != nil {
+		c.s.cfg.Refused(c.socket.RemoteAddr(), c.listener.cfg.Name, why)
+		why = loggedError{why}
+	}
+	return &cutError{cutTLS, why}
+}
+
+func (s *Server) explain(err error) error {
+	if s.cfg.ExplainTLS == nil {
+		return err
+	}
+	return s.cfg.ExplainTLS(err)
+}
+
+// describe returns the description of the connection that the handler gets.
+func (c *conn) describe() (auth.Connection, error) {
+	l := &c.listener.cfg
+	out := auth.Connection{Listener: l.Name, Protocol: l.Protocol, Local: c.socket.LocalAddr(), Remote: c.socket.RemoteAddr()}
+	out.Socket = c
+	if c.tls == nil {
+		return out, nil
+	}
+	if shown := c.tls.ConnectionState().PeerCertificates; len(shown) > 0 {
+		c.shown.Store(shown[0]) // first, so that CheckCertificates can't miss an accepted one
+		name, err := l.ClientName(shown[0])
+		if err != nil {
+			return out, c.refuse(err)
+		}
+		out.Certificate = name
+	}
+	return out, nil
+}
+
+// CheckCertificates closes the connections of clients whose certificates ListenerConfig.ClientName
+// refuses by now.
+func (s *Server) CheckCertificates() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.conns {
+		if c.tls == nil {
+			continue
+		}
+		if shown := c.shown.Load(); shown != nil {
+			if _, err := c.listener.cfg.ClientName(shown); err != nil {
+				c.cancel()
+				c.socket.Close()
+			}
+		}
+	}
+}
+
+// The first bytes of a TLS connection: a handshake record of version 3.x.
+const (
+	recordHandshake = 0x16
+	recordVersion   = 0x03
+)
+
+// errTLS says that a client speaks TLS on a listener without it. As the size of a frame, its first
+// bytes are 369,295,616.
+var errTLS = fmt.Errorf("%w: the client speaks TLS, and this listener does not: set the client's security.protocol to PLAINTEXT or SASL_PLAINTEXT, or connect it to another listener", ErrFrame)
+
+// ciphertext is the socket under a tls.Conn, which fails for good after a write that timed out. So
+// the time limits of writes are kept here: a write ends when everything is written, or when the
+// connection must end.
+type ciphertext struct {
+	net.Conn
+	o     *output
+	first []byte // read before the handshake
+
+	mu     sync.Mutex    // a tls.Conn may write while it reads: alerts, and answers to changes of the key
+	end    time.Time     // of the answer that is being written, or of the handshake
+	failed error         // of the last write; there is none after it
+	gather *bufio.Writer // takes the records of a large answer, which are 16 KiB each; nil otherwise
+}
+
+// Read implements net.Conn.
+func (t *ciphertext) Read(p []byte) (int, error) {
+	if len(t.first) > 0 {
+		n := copy(p, t.first)
+		if t.first = t.first[n:]; len(t.first) == 0 {
+			t.first = nil
+		}
+		return n, nil
+	}
+	return t.Conn.Read(p)
+}
+
+// Write implements net.Conn.
+func (t *ciphertext) Write(p []byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.gather != nil {
+		return t.gather.Write(p)
+	}
+	return t.write(p)
+}
+
+// begin sets the deadline of the next write. If that is large, its records are written several at a
+// time, until finish.
+func (t *ciphertext) begin(end time.Time, large bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.end = end
+	if large {
+		t.gather = gatherer(socketWriter{t})
+	}
+}
+
+// finish writes the records that are left.
+func (t *ciphertext) finish() (err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.gather != nil {
+		err = t.gather.Flush()
+		release(t.gather)
+		t.gather = nil
+	}
+	return err
+}
+
+// write writes p to the socket, as fast as the client reads. The caller holds mu.
+func (t *ciphertext) write(p []byte) (n int, err error) {
+	if t.failed != nil {
+		return 0, t.failed
+	}
+	end := t.end
+	if now := time.Now(); end.Before(now) { // an alert, or an answer to a message of TLS
+		end = now.Add(t.o.s.cfg.writeStep)
+	}
+	for n < len(p) {
+		now := time.Now()
+		_ = t.Conn.SetWriteDeadline(minTime(end, now.Add(t.o.s.cfg.writeStep)))
+		m, werr := t.Conn.Write(p[n:])
+		n += m
+		if werr == nil {
+			continue
+		}
+		if err = t.o.stalled(int64(m), end, werr); err != nil {
+			t.failed = err
+			return n, err
+		}
+	}
+	return n, nil
+}
+
+// SetWriteDeadline implements net.Conn. write has its own deadlines.
+func (t *ciphertext) SetWriteDeadline(time.Time) error { return nil }
+
+// SetDeadline implements net.Conn.
+func (t *ciphertext) SetDeadline(d time.Time) error { return t.Conn.SetReadDeadline(d) }
+
+// gathered is how many bytes of an answer are encrypted, and how many encrypted bytes are written,
+// at a time.
+const gathered = 64 << 10
+
+var gatherers = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, gathered) }}
+
+func gatherer(w io.Writer) *bufio.Writer {
+	g := gatherers.Get().(*bufio.Writer)
+	g.Reset(w)
+	return g
+}
+
+func release(g *bufio.Writer) {
+	g.Reset(nil)
+	gatherers.Put(g)
+}
+
+// socketWriter is ciphertext without the gathering.
+type socketWriter struct{ t *ciphertext }
+
+func (w socketWriter) Write(p []byte) (int, error) { return w.t.write(p) }
+
+// writeSecured writes an answer through TLS. Small parts are joined, because each write makes a
+// record.
+func (o *output) writeSecured(parts []payload.Part, size int) error {
+	t := o.tls.below
+	t.begin(time.Now().Add(o.s.ioTime(size)), size > gathered/4)
+	err := encrypt(o.tls, parts)
+	if flushed := t.finish(); err == nil {
+		err = flushed
+	}
+	if err == nil {
+		o.s.metrics.bytesOut.Add(float64(size + 4))
+	}
+	return err
+}
+
+func encrypt(w io.Writer, parts []payload.Part) error {
+	plain := gatherer(w)
+	defer release(plain)
+	for i := range parts {
+		if err := copyPart(plain, &parts[i]); err != nil {
+			return err
+		}
+	}
+	return plain.Flush()
+}
+
+// copyPart writes a part to w, through the memory of w if it is in a file.
+func copyPart(w *bufio.Writer, p *payload.Part) error {
+	if p.File == nil {
+		_, err := w.Write(p.Bytes)
+		return err
+	}
+	for off, left := p.Off, p.Size; left > 0; {
+		if w.Available() == 0 {
+			if err := w.Flush(); err != nil {
+				return err
+			}
+		}
+		buf := w.AvailableBuffer()
+		buf = buf[:min(int64(cap(buf)), left)]
+		n, err := p.File.ReadAt(buf, off)
+		if n < len(buf) {
+			return firstOf(err, io.ErrUnexpectedEOF)
+		}
+		if _, err := w.Write(buf); err != nil {
+			return err
+		}
+		off, left = off+int64(n), left-int64(n)
+	}
+	return nil
+}
+
+// firstOf returns err, or other if err is nil or says that a file has ended.
+func firstOf(err, other error) error {
+	if err == nil || errors.Is(err, io.EOF) {
+		return other
+	}
+	return err
+}

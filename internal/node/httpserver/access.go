@@ -1,0 +1,231 @@
+package httpserver
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/auth"
+)
+
+// Access says which clients may read something.
+type Access int
+
+// The values of Access.
+const (
+	// Everyone admits clients without authentication.
+	Everyone Access = iota
+	// Users are the clients with a certificate, and the users of the cluster.
+	Users
+	// Admins are the super users among them.
+	Admins
+	// AdminsOrLocal are these, and every program on the node's machine that asks at localhost or a
+	// loopback address, without a proxy.
+	AdminsOrLocal
+	// UsersOrLocal are Users and these programs.
+	UsersOrLocal
+)
+
+// local says whether programs on the node's machine have access.
+func (a Access) local() bool { return a == AdminsOrLocal || a == UsersOrLocal }
+
+// admins says whether only super users have access, apart from these programs.
+func (a Access) admins() bool { return a == Admins || a == AdminsOrLocal }
+
+// Identities identifies clients. Its methods are safe for concurrent use.
+type Identities interface {
+	// ByCertificate returns whose certificate this is. TLS has verified it.
+	ByCertificate(*x509.Certificate) (auth.Principal, error)
+	// ByPassword checks a user's password. The error matches auth.ErrCredentials if the user does
+	// not exist or has another one, and is ErrNotReady while the users are not known.
+	ByPassword(ctx context.Context, user, password string) error
+	// ByToken returns the principal of an identity provider's token, and the token's end.
+	ByToken(ctx context.Context, token string) (auth.Principal, time.Time, error)
+	// Super says whether a principal is a super user.
+	Super(auth.Principal) bool
+}
+
+const (
+	// passwordWait bounds how long a client waits until its password is checked.
+	passwordWait = 10 * time.Second
+	// refusalDelay is the time from the check of a wrong password to the answer.
+	refusalDelay = 100 * time.Millisecond
+	// probeWait bounds by how much a password delays the answer about a node's health.
+	probeWait = 500 * time.Millisecond
+)
+
+// guard enforces the clients' access.
+type guard struct {
+	identities Identities
+	audit      *auth.Audit
+	hosts      []string
+	refuses    func() Proofs
+	checking   chan struct{} // has an element while a password is being checked: one at a time, since each takes milliseconds of a processor
+}
+
+func newGuard(cfg *Config) *guard {
+	return &guard{identities: cfg.Identities, audit: cfg.Audit, hosts: cfg.Hosts, refuses: cfg.ConsoleRefuses, checking: make(chan struct{}, 1)}
+}
+
+// refusal is the answer to a client that may not read something.
+type refusal struct {
+	status int
+	text   string
+}
+
+// Error implements error.
+func (r *refusal) Error() string { return r.text }
+
+// challenge asks the client for a password, if that may help.
+func (r *refusal) challenge(w http.ResponseWriter) {
+	if r.status == http.StatusUnauthorized {
+		w.Header().Set("WWW-Authenticate", `Basic realm="chronik", charset="UTF-8"`)
+	}
+}
+
+// ErrNotReady refuses passwords while the node does not know the users.
+var ErrNotReady error = &refusal{http.StatusServiceUnavailable, "the node does not know the cluster's users yet: try again later, or use a client certificate"}
+
+var (
+	errNobody = &refusal{http.StatusUnauthorized, "this needs a client certificate of the cluster's authority (chronik cert client), or the name and password of a user"}
+	errRemote = &refusal{http.StatusUnauthorized, errNobody.text + ", or a program on the node's machine that asks at localhost, and not through a proxy"}
+	errPlain  = &refusal{http.StatusForbidden, "this needs https, and a client certificate of the cluster's authority (chronik cert client) or the name and password of a user"}
+	errAdmins = &refusal{http.StatusForbidden, "only super users may read this (super.users)"}
+	errBusy   = &refusal{http.StatusServiceUnavailable, "too many passwords are being checked: try again later"}
+)
+
+// only returns next for clients that have access.
+func (g *guard) only(a Access, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case a == Everyone && g.misled(r):
+			answer(w, errHost)
+			return
+		case a == Everyone, a.local() && isLocal(r):
+			next.ServeHTTP(w, r)
+			return
+		}
+		who, err := g.identify(r)
+		if a.local() && errors.Is(err, errNobody) {
+			err = errRemote
+		}
+		what := g.attempt(who, r)
+		switch {
+		case err != nil:
+			g.audit.LoginRefused(what, err.Error())
+			answer(w, err)
+		case a.admins() && !g.identities.Super(who):
+			g.audit.Refused(what, false, errAdmins.Error)
+			answer(w, errAdmins)
+		default:
+			g.audit.Allowed(what, func() string { return "a user of the cluster" })
+			next.ServeHTTP(w, r)
+		}
+	})
+}
+
+// may says whether a client has access, to answer it in full or in part. Many clients ask for
+// health without credentials, so that is no attempt to log in. A wrong password is one.
+func (g *guard) may(a Access, r *http.Request) bool {
+	if a == Everyone {
+		return !g.misled(r)
+	}
+	if a.local() && isLocal(r) {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), probeWait)
+	defer cancel()
+	who, err := g.identify(r.WithContext(ctx))
+	if _, _, tried := r.BasicAuth(); err != nil && tried {
+		g.audit.LoginRefused(g.attempt(who, r), err.Error())
+	}
+	return err == nil && (!a.admins() || g.identities.Super(who))
+}
+
+func (g *guard) attempt(who auth.Principal, r *http.Request) auth.Attempt {
+	return auth.Attempt{Principal: who, Host: auth.HostOf(remoteOf(r)), Operation: auth.Read.String(), Resource: auth.OfAdmin, Name: r.URL.Path}
+}
+
+// refusalOf returns the answer for an error. It does not reveal whether a user exists.
+func refusalOf(err error) *refusal {
+	said := &refusal{http.StatusForbidden, "the certificate is refused"}
+	if errors.Is(err, auth.ErrCredentials) {
+		said = &refusal{http.StatusUnauthorized, "invalid credentials"}
+	}
+	errors.As(err, &said)
+	return said
+}
+
+// answer tells a program that it is refused.
+func answer(w http.ResponseWriter, err error) {
+	said := refusalOf(err)
+	said.challenge(w)
+	http.Error(w, said.text, said.status)
+}
+
+// identify returns the sender of a request. If the client proves nothing, it returns an error, and
+// the identity that the client claims.
+func (g *guard) identify(r *http.Request) (auth.Principal, error) {
+	secure := secureOf(r)
+	if secure == nil && !overLoopback(r) {
+		return "", errPlain
+	}
+	if user, password, ok := r.BasicAuth(); ok {
+		return auth.User(user), g.check(r.Context(), user, password)
+	}
+	if secure != nil {
+		if shown := secure.ConnectionState().PeerCertificates; len(shown) > 0 {
+			who, err := g.identities.ByCertificate(shown[0])
+			if err != nil {
+				return "", fmt.Errorf("the certificate of %q: %w", shown[0].Subject, err)
+			}
+			return who, nil
+		}
+	}
+	return "", errNobody
+}
+
+// check checks a password, after those of other clients.
+func (g *guard) check(ctx context.Context, user, password string) error {
+	wait, cancel := context.WithTimeout(ctx, passwordWait)
+	defer cancel()
+	select {
+	case g.checking <- struct{}{}:
+	case <-wait.Done():
+		return errBusy
+	}
+	// A refused client is answered a fixed time after the check began, because the time that the
+	// check takes depends on the user.
+	delay, stop := context.WithTimeout(ctx, refusalDelay)
+	defer stop()
+	err := g.identities.ByPassword(wait, user, password)
+	<-g.checking
+	if wait.Err() != nil {
+		return errBusy
+	}
+	if err != nil {
+		<-delay.Done()
+	}
+	return err
+}
+
+func remoteOf(r *http.Request) net.Addr {
+	if c := connOf(r); c != nil {
+		return c.RemoteAddr()
+	}
+	return nil
+}
+
+// handshakeFailed logs a client whose certificate was refused.
+func (g *guard) handshakeFailed(client net.Addr, why error) {
+	var theirs *net.OpError // the client refuses this node, or a time limit was exceeded
+	if g.audit == nil || errors.As(why, &theirs) || errors.Is(why, io.EOF) {
+		return
+	}
+	g.audit.LoginRefused(auth.Attempt{Host: auth.HostOf(client), Resource: auth.OfAdmin}, why.Error())
+}

@@ -1,0 +1,131 @@
+package httpserver
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// Console serves pages for people, on all paths that are not for programs.
+type Console interface {
+	ServeConsole(w http.ResponseWriter, r *http.Request, v *Visitor)
+}
+
+// Proofs are ways in which visitors authenticate.
+type Proofs struct{ Certificates, Passwords, Tokens bool }
+
+// Visitor is a client that requests a page of the console, as far as the connection identifies it.
+type Visitor struct {
+	// Connection has the address of the browser. Certificate is the name in the certificate or the
+	// token that the browser or a proxy has shown, if any.
+	auth.Connection
+	// Valid says whether that certificate or token is still accepted. It is nil if there is none.
+	Valid func() bool
+	// Entered logs that the visitor has begun to use the console with it.
+	Entered func()
+	// Open says that the visitor may use the console without having proved anything.
+	Open bool
+	// Secure reports that no other program can read the connection, so that a password may be sent
+	// over it.
+	Secure bool
+	// NoPasswords says that Config.ConsoleRefuses names passwords.
+	NoPasswords bool
+	// Encrypted says that the browser speaks TLS.
+	Encrypted bool
+	// CheckPassword checks a user's password. Its error may be shown to the visitor.
+	CheckPassword func(ctx context.Context, user, password string) error
+}
+
+// console adds the Visitor to requests and passes them on to the console. access is Everyone,
+// Users, or AdminsOrLocal for programs on the node's machine and users. While crowded returns true,
+// connections are closed after the answer.
+func (g *guard) console(access Access, crowded func() bool, next Console) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if crowded() {
+			w.Header().Set("Connection", "close")
+		}
+		secure := secureOf(r)
+		direct := isLocal(r)
+		v := &Visitor{Secure: secure != nil || direct, Encrypted: secure != nil || r.Header.Get("X-Forwarded-Proto") == "https"}
+		var refuses Proofs
+		if g.refuses != nil {
+			refuses = g.refuses()
+		}
+		v.NoPasswords = refuses.Passwords
+		v.Remote, v.Protocol = remoteOf(r), config.Plaintext
+		if c := connOf(r); c != nil {
+			v.Local = c.LocalAddr()
+		}
+		if secure != nil {
+			v.Protocol = config.SSL
+		}
+		if err := g.proven(v, r, refuses); err != nil {
+			g.audit.LoginRefused(g.attempt("", r), err.Error())
+			said := refusalOf(err)
+			http.Error(w, said.text, said.status)
+			return
+		}
+		if v.Certificate == "" && access == Everyone && g.misled(r) {
+			answer(w, errHost)
+			return
+		}
+		v.Open = access == Everyone || access == AdminsOrLocal && direct
+		v.CheckPassword = func(ctx context.Context, user, password string) error {
+			err := g.check(ctx, user, password)
+			if err != nil {
+				g.audit.LoginRefused(g.attempt(auth.User(user), r), err.Error())
+			} else {
+				g.audit.LoggedIn(g.attempt(auth.User(user), r), "the console's form")
+			}
+			return err
+		}
+		next.ServeConsole(w, r, v)
+	})
+}
+
+// errToken refuses a token. The log says why.
+var errToken = &refusal{http.StatusUnauthorized, "the token is refused"}
+
+// errNoTokens refuses a valid token that would open no Kafka listener.
+var errNoTokens = &refusal{http.StatusForbidden, "no Kafka listener of this node admits you by a " +
+	"token alone, so the console takes tokens only with --console-access users"}
+
+// proven identifies the visitor by a token or a certificate. A proxy that logs users in passes on
+// their tokens, and has a certificate of its own.
+func (g *guard) proven(v *Visitor, r *http.Request, refuses Proofs) error {
+	how, secure := "certificate", secureOf(r)
+	if token, ok := bearer(r); ok {
+		if secure == nil && !overLoopback(r) {
+			return errPlain
+		}
+		who, ends, err := g.identities.ByToken(r.Context(), token)
+		if err == ErrNotReady {
+			return err
+		}
+		if err != nil {
+			return fmt.Errorf("%w: %w", errToken, err)
+		}
+		if refuses.Tokens {
+			return errNoTokens
+		}
+		v.Certificate, how = who.Name(), "token"
+		v.Valid = func() bool { return time.Now().Before(ends) }
+	} else {
+		if secure == nil || refuses.Certificates || len(secure.ConnectionState().PeerCertificates) == 0 {
+			return nil
+		}
+		shown := secure.ConnectionState().PeerCertificates
+		who, err := g.identities.ByCertificate(shown[0])
+		if err != nil {
+			return err
+		}
+		v.Certificate = who.Name()
+		v.Valid = func() bool { _, err := g.identities.ByCertificate(shown[0]); return err == nil }
+	}
+	v.Entered = func() { g.audit.LoggedIn(g.attempt(auth.User(v.Certificate), r), how) }
+	return nil
+}

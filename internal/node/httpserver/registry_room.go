@@ -1,0 +1,82 @@
+package httpserver
+
+import (
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/schema/registry"
+)
+
+const (
+	// smallBody is the size up to which any number of requests are served at a time, in bytes.
+	// largeAtOnce bounds the others, and the lists of all schemas, subjects or contexts.
+	smallBody, largeAtOnce = 32 << 10, 4
+	// roomBytes is how much of bodies and answers may be on its way without a turn.
+	roomBytes = 64 << 20
+)
+
+var errNoTurn = &refusal{http.StatusServiceUnavailable, "too many large requests are being served: try again later"}
+
+// room bounds the memory of the registry's large requests. They take turns while the node works on
+// them. While it waits for a client, only the bytes in memory count, until those fill the room.
+type room struct {
+	bytes atomic.Int64
+	turns chan struct{}
+}
+
+// portion is what one request has of the room.
+type portion struct {
+	room  *room
+	w     http.ResponseWriter
+	r     *http.Request
+	bytes int64
+	turn  bool
+}
+
+// add counts bytes, and reports whether the request may have them without a turn.
+func (p *portion) add(n int) bool {
+	p.bytes += int64(n)
+	return p.room.bytes.Add(int64(n)) <= roomBytes || p.bytes <= smallBody
+}
+
+// Read reads the body.
+func (p *portion) Read(b []byte) (int, error) {
+	n, err := p.r.Body.Read(b)
+	if !p.add(n) && !p.turn && err == nil {
+		err = p.awaitTurn()
+		p.renewDeadline()
+	}
+	return n, err
+}
+
+// renewDeadline gives the client its whole time after the request has waited.
+func (p *portion) renewDeadline() {
+	_ = http.NewResponseController(p.w).SetReadDeadline(time.Now().Add(readTimeout))
+}
+
+func (p *portion) awaitTurn() error {
+	if p.turn {
+		return nil
+	}
+	select {
+	case p.room.turns <- struct{}{}:
+		p.turn = true
+		return nil
+	case <-p.r.Context().Done():
+	case <-time.After(registry.RequestTimeout):
+	}
+	return errNoTurn
+}
+
+func (p *portion) endTurn() {
+	if p.turn {
+		<-p.room.turns
+		p.turn = false
+	}
+}
+
+func (p *portion) release() {
+	p.endTurn()
+	p.room.bytes.Add(-p.bytes)
+}

@@ -1,0 +1,152 @@
+package multiraft
+
+import (
+	"errors"
+	"fmt"
+	"runtime/debug"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/chronik-go/chronik/internal/storage/wal"
+)
+
+// A fenced replica takes no further part in its Raft group: it handles no messages, does not vote
+// and applies nothing. The other replicas of the node are not affected. It stays fenced until the
+// process restarts. If its log is damaged it is fenced again then, until it is replaced under a new
+// replica id.
+//
+// A replica is fenced for one of these reasons:
+//   - Its log was damaged when the replica was registered (shard.start), or is found damaged later
+//     (Quarantine).
+//   - Its log has lost entries that the replica has acknowledged (hasLostEntries).
+//   - Its log has committed entries that the other replicas have lost (history.diverges).
+//   - The log refuses its writes (logRefused).
+//   - Its state machine returns an error, or raft or the state machine panics (guard, applier.do).
+
+// DamagedError says that a replica's log was found damaged. The replica is fenced and must be
+// replaced.
+type DamagedError struct {
+	Group  uint64
+	File   string // empty: its bytes are sound, but the log was marked (wal.Log.MarkDamaged)
+	Offset int64
+	Reason string
+}
+
+// Error implements error.
+func (e *DamagedError) Error() string {
+	if e.File == "" {
+		return fmt.Sprintf("the log of group %d can't be trusted (%s): this replica takes no part until it is replaced under a new replica id", e.Group, e.Reason)
+	}
+	return fmt.Sprintf("the log of group %d is damaged at %s offset %d (%s): this replica takes no part until it is replaced under a new replica id",
+		e.Group, e.File, e.Offset, e.Reason)
+}
+
+// Is makes a DamagedError match ErrFenced.
+func (e *DamagedError) Is(target error) bool { return target == ErrFenced }
+
+func damaged(raftGroup uint64, d wal.Damage) *DamagedError {
+	return &DamagedError{Group: raftGroup, File: d.File, Offset: d.Offset, Reason: d.Reason}
+}
+
+// guard runs f on the shard and fences the replica if f panics. The raft library panics if an
+// invariant is broken or its log can't be read.
+func (r *Replica) guard(f func()) {
+	err := safely(func() error { f(); return nil })
+	if err == nil {
+		return
+	}
+	if d := r.log.Damage(); d != nil {
+		err = damaged(r.raftGroup, *d)
+	}
+	r.fence(err)
+}
+
+// safely returns f's error, or a panic of f as an error.
+func safely(f func() error) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
+		}
+	}()
+	return f()
+}
+
+// Fence fences the replica because its state machine has found, outside Apply, that it can't go on.
+// It does not block, and takes effect on the shard.
+func (r *Replica) Fence(err error) {
+	r.shard.post(event{r: r, kind: evFunc, fn: func() { r.fence(err) }})
+}
+
+// fence fences the replica, logs why, and answers all waiters.
+func (r *Replica) fence(err error) {
+	if r.fenced.Swap(true) {
+		return
+	}
+	r.logger.Error("replica fenced: it takes no further part in its group", "error", err, "applied", r.applied.Load())
+	r.waiters.abandon()
+	r.shard.post(event{r: r, kind: evFunc}) // wakes the shard, which refuses the queued requests
+	if f := r.svc.cfg.OnFence; f != nil {
+		f(r, err)
+	}
+}
+
+// logRefused handles a write that the log did not accept. If the log refuses only this replica,
+// because it found damage or does not know the replica, the replica is fenced. Otherwise it would
+// go on leading without ever applying anything. If the whole log has failed or was closed, there is
+// nothing to do here: the node ends.
+func (r *Replica) logRefused(err error) {
+	if errors.Is(err, wal.ErrDamaged) || errors.Is(err, wal.ErrOutOfOrder) || errors.Is(err, wal.ErrUnknownGroup) {
+		r.fence(fmt.Errorf("the log refuses to go on: %w", err))
+	}
+}
+
+// Quarantine fences the replica whose log was found damaged on disk while the replica runs. log is
+// the log's id. ok is false if there is no such replica.
+//
+// The replica may still have the damaged entries in memory. But it must not vote any more, because
+// after a restart it would lack them. If it leads, it first hands over the leadership, for which it
+// does not have to read the log. It is fenced after two election timeouts at the latest.
+func (s *Service) Quarantine(log uint64, d wal.Damage) (ok bool) {
+	r, ok := s.Log(log)
+	if ok {
+		r.shard.post(event{r: r, kind: evFunc, fn: func() {
+			r.quarantine = damaged(r.raftGroup, d)
+			r.quarantineAt = r.tickCount + uint64(2*s.cfg.ElectionTicks)
+			r.unfit = true
+			r.healthChanged()
+		}})
+	}
+	return ok
+}
+
+// quarantineTick fences a replica whose log is damaged once it does not lead, or once its time is
+// up.
+func (r *Replica) quarantineTick() {
+	if q := r.quarantine; q != nil && (!r.view.Load().isLeader || r.tickCount >= r.quarantineAt) {
+		r.quarantine = nil
+		r.fence(fmt.Errorf("found while running: %w", q))
+	}
+}
+
+// hasLostEntries fences this replica, and returns true, if a heartbeat shows that it has
+// acknowledged more entries than its log has. A leader's heartbeat names an index that is committed
+// and that this replica has acknowledged.
+//
+// Recovery after a restart can't tell a damaged end of the log from a write that a power cut
+// interrupted. So this damage is found only here. The lost entries may have been committed because
+// this replica acknowledged them. If it voted, a candidate without them could win.
+func (r *Replica) hasLostEntries(m raftpb.Message) bool {
+	if m.Type != raftpb.MsgHeartbeat || m.Term < r.hard.Term {
+		return false
+	}
+	last, err := r.store.LastIndex()
+	if err != nil || m.Commit <= last {
+		return false
+	}
+	reason := fmt.Sprintf("the log ends at index %d, although this replica has acknowledged all entries up to %d to the leader of term %d", last, m.Commit, m.Term)
+	// The damage is recorded in the log, because after a restart there may be no leader to show it
+	// again.
+	r.svc.cfg.Log.MarkDamaged(r.logID, wal.Damage{Reason: reason}, nil)
+	r.fence(&DamagedError{Group: r.raftGroup, Reason: reason})
+	return true
+}

@@ -1,0 +1,280 @@
+package multiraft
+
+import (
+	"slices"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+
+	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+)
+
+// Package leadership decides which replica may lead. This file shows it a replica's situation, and
+// carries its decisions out.
+
+// TransferLeadership hands the leadership to the replica on a node, or, if node is -1, to the most
+// advanced one that can be reached. It does nothing on a follower. Raft aborts a transfer that
+// takes longer than an election timeout.
+func (r *Replica) TransferLeadership(node int32) {
+	r.shard.post(event{r: r, kind: evFunc, fn: func() { r.act(r.lead.TransferAsked(r.observe(), node)) }})
+}
+
+// TransferTo hands the leadership to a replica, as TransferLeadership does to a node.
+func (r *Replica) TransferTo(replica uint64) {
+	if node, ok := r.nodeOf(replica); ok {
+		r.TransferLeadership(node)
+	}
+}
+
+// StepDown ends the leadership of a damaged replica that can't be repaired while it leads. It is
+// for successors that no transfer reaches: voters on unfit nodes, and outgoing ones. They campaign
+// before a damaged replica does. Without an undamaged voter that keeps up, it does nothing.
+//
+// A successor may need this replica's vote, and gets it only with the whole log. So the leader
+// first holds proposals back until the successor has it, for two election timeouts at most.
+func (r *Replica) StepDown() {
+	r.shard.post(event{r: r, kind: evFunc, fn: r.resign})
+}
+
+// resign is StepDown on the shard.
+func (r *Replica) resign() {
+	st := r.rn.BasicStatus()
+	if st.RaftState != raft.StateLeader || r.resigning != nil {
+		return
+	}
+	for _, p := range r.progress() {
+		if p.Replica != r.id && p.Active && !p.Learner && !p.Damaged && p.Match >= st.Commit {
+			r.resigning = &resignation{term: st.Term, successor: p.Replica, at: r.tickCount + uint64(2*r.svc.cfg.ElectionTicks)}
+			r.resigning.advance(r)
+			return
+		}
+	}
+}
+
+// resignIfLogHangs has a leader step down whose log hangs, once the others have committed an entry
+// without it. It can't apply that entry, and no transfer reaches voters on unfit nodes (rule 11).
+func (r *Replica) resignIfLogHangs() {
+	if !r.shard.logHangs || !r.view.Load().isLeader {
+		return
+	}
+	lacksCommitted := func(p Progress) bool { return p.Replica == r.id && p.Match < r.commit.Load() }
+	if slices.ContainsFunc(r.progress(), lacksCommitted) {
+		r.resign()
+		return
+	}
+	// An applier that hangs too may hold all proposals back. An empty entry then shows whether the
+	// others can commit. There is only one: it stays uncommitted, or the log lacks it.
+	if last, settled := r.settled(); !settled && last == r.commit.Load() {
+		r.step(raftpb.Message{Type: raftpb.MsgProp, From: r.id, Entries: []raftpb.Entry{{}}})
+	}
+}
+
+// probeLog gives an idle log a write if the leader has not applied the entry at due. A disk that
+// has stopped the applier may hold all proposals back, and only a write shows that it hangs.
+func (r *Replica) probeLog(due uint64) {
+	if r.applied.Load() < due && r.svc.cfg.Log.Stalled() == 0 {
+		r.syncHardState()
+	}
+}
+
+// resignation is a StepDown under way.
+type resignation struct {
+	term, successor uint64
+	at              uint64 // the tick from which the successor is not waited for
+}
+
+// advance ends the leadership if that is due, or forgets g if it is not needed. g may be nil.
+func (g *resignation) advance(r *Replica) {
+	if g == nil {
+		return
+	}
+	st := r.rn.BasicStatus()
+	if !r.unfit && !r.shard.logHangs || st.RaftState != raft.StateLeader || st.Term != g.term || st.LeadTransferee != raft.None {
+		r.resigning = nil
+		return
+	}
+	last, _ := r.settled()
+	complete := func(p Progress) bool { return p.Replica == g.successor && p.Match >= last }
+	if r.tickCount < g.at && !slices.ContainsFunc(r.progress(), complete) {
+		return
+	}
+	r.resigning = nil
+	r.sayThatLeaderLeaves()
+	// Package raft has no call for this. An answer of a later term deposes a leader.
+	r.step(raftpb.Message{Type: raftpb.MsgAppResp, From: g.successor, To: r.id, Term: st.Term + 1})
+}
+
+// SetUnfit says whether this replica should not lead because of its state machine's health. It
+// takes effect on the shard.
+func (r *Replica) SetUnfit(unfit bool) {
+	r.shard.post(event{r: r, kind: evFunc, fn: func() {
+		if r.unfit != unfit {
+			r.unfit = unfit
+			r.healthChanged()
+		}
+	}})
+}
+
+// SetUnfit says whether no replica of this node should lead, because its disk is full. They still
+// append entries of other leaders, as long as the reserved space lasts. It takes effect on the
+// shards, and for replicas that are registered later.
+func (s *Service) SetUnfit(unfit bool) {
+	if s.unfit.Swap(unfit) == unfit {
+		return
+	}
+	for _, r := range s.Replicas() {
+		r.shard.post(event{r: r, kind: evFunc, fn: func() {
+			if !r.unfit { // a damaged replica stays so, and its wait for a leader must not start over
+				r.healthChanged()
+			}
+		}})
+	}
+}
+
+func (r *Replica) healthChanged() { r.act(r.lead.HealthChanged(r.observe())) }
+
+func (r *Replica) health() leadership.Health {
+	switch {
+	case r.unfit:
+		return leadership.Damaged
+	case r.svc.unfit.Load(), r.shard.logHangs:
+		return leadership.NodeUnfit
+	}
+	return leadership.Fit
+}
+
+// reportFitness tells another replica whether this one is fit (0), on an unfit node (1) or damaged
+// (2). Earlier releases send 1 for damage too, and take 2 for 1.
+func (r *Replica) reportFitness(to Peer) {
+	unfit := byte(0)
+	switch r.health() {
+	case leadership.NodeUnfit:
+		unfit = 1
+	case leadership.Damaged:
+		unfit = 2
+	}
+	to.Send(transport.KindFitness, []byte{unfit})
+}
+
+// reportedHealth decodes the message of reportFitness.
+func reportedHealth(body []byte) leadership.Health {
+	switch {
+	case len(body) != 1 || body[0] == 0:
+		return leadership.Fit
+	case body[0] == 2:
+		return leadership.Damaged
+	}
+	return leadership.NodeUnfit
+}
+
+// succeed replaces this replica's leader if it was on a node that is dead, or that it has left.
+func (r *Replica) succeed(node int32) {
+	if r.view.Load().leaderNode != node {
+		return
+	}
+	if d := r.lead.LeaderGone(r.observe(), node); d.Do != leadership.Nothing {
+		r.act(d)
+		r.shard.activate(r)
+	}
+}
+
+// leadershipTick gives raft a tick, or does something else in its place.
+func (r *Replica) leadershipTick(logStalled bool) {
+	o := r.observe()
+	last, settled := r.settled()
+	o.LastIndex, o.Busy, o.LogStalled = last, !settled || r.busy(), logStalled
+	o.NeverSleeps = r.contacts != nil // the times of the followers' answers are recorded
+	d := r.lead.Tick(o)
+	if d.Do.Has(leadership.Campaign) {
+		r.logger.Warn("no leader for a long time: standing for election although others should lead",
+			"sound", !r.unfit)
+	}
+	if r.act(d); r.sleep.asleep {
+		return
+	}
+	o = r.observe()
+	o.LogStalled = logStalled
+	r.act(r.lead.AfterTick(o))
+}
+
+var roles = [...]leadership.Role{
+	raft.StateFollower: leadership.Follower, raft.StatePreCandidate: leadership.PreCandidate,
+	raft.StateCandidate: leadership.Candidate, raft.StateLeader: leadership.Leader,
+}
+
+// observe returns the replica's situation. All replicas of a shard use the same memory for it, so
+// it holds until the shard's next call.
+func (r *Replica) observe() *leadership.Observation {
+	o, v, cs, st := &r.shard.observed, r.view.Load(), r.confs.last(), r.rn.BasicStatus()
+	*o = leadership.Observation{
+		Now: r.tickCount, Health: r.health(),
+		Term: v.term, Leader: v.leader, Leads: v.isLeader, Serves: v.ready,
+		Role: roles[st.RaftState], Transferring: st.LeadTransferee != raft.None,
+		Voters: cs.Voters, Joint: len(cs.VotersOutgoing) > 0,
+		Members: r.Members(), Nodes: r.shard.peers, Others: o.Others[:0],
+	}
+	if !v.isLeader {
+		return o
+	}
+	r.rn.WithProgress(func(id uint64, typ raft.ProgressType, pr raftProgress) {
+		if id != r.id {
+			o.Others = append(o.Others, leadership.Progress{
+				Replica: id, Match: pr.Match, Learner: typ == raft.ProgressTypeLearner,
+				Active: pr.RecentActive, Replicating: pr.State == tracker.StateReplicate,
+			})
+		}
+	})
+	return o
+}
+
+// act carries out a decision about the last observation.
+func (r *Replica) act(d leadership.Decision) {
+	o := &r.shard.observed
+	peer := func(replica uint64) Peer {
+		node, _ := o.NodeOf(replica)
+		return r.peer(replica, node)
+	}
+	if d.Do.Has(leadership.WakeLeader) {
+		peer(o.Leader).Send(transport.KindWake, nil)
+	}
+	if d.Do.Has(leadership.KeepFollowers) {
+		for _, id := range o.Voters {
+			if id != r.id && o.StateOf(id) == leadership.Alive {
+				r.step(raftpb.Message{Type: raftpb.MsgHeartbeatResp, From: id, To: r.id, Term: o.Term})
+			}
+		}
+	}
+	if d.Do.Has(leadership.Tick) {
+		r.rn.Tick()
+	}
+	if d.Do.Has(leadership.ForgetLeader) {
+		if err := r.rn.ForgetLeader(); err != nil {
+			r.logger.Debug("the leader can't be forgotten", "error", err)
+		}
+	}
+	if d.Do.Has(leadership.Campaign) {
+		if err := r.rn.Campaign(); err != nil {
+			r.logger.Debug("campaign refused", "error", err)
+		}
+	}
+	if d.Do.Has(leadership.Transfer) {
+		r.rn.TransferLeader(d.To)
+	}
+	if d.Do.Has(leadership.ReportUnfit) {
+		if to := peer(o.Leader); to.Node >= 0 {
+			r.reportFitness(to)
+		}
+	}
+	if d.Do.Has(leadership.Sleep) {
+		body := sleepBody(o.Term, o.LastIndex)
+		for _, p := range o.Others {
+			if o.StateOf(p.Replica) == leadership.Alive {
+				peer(p.Replica).Send(transport.KindSleep, body)
+			}
+		}
+		r.lookForLag(o.LastIndex)
+		r.fallAsleep()
+	}
+}

@@ -1,0 +1,166 @@
+package multiraft
+
+import (
+	"errors"
+	"slices"
+
+	"go.etcd.io/raft/v3/confchange"
+	"go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+
+	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
+)
+
+// isMember says whether a replica votes in the Raft group, or is a learner there.
+func (r *Replica) isMember(replica uint64) bool {
+	cs := r.confs.last()
+	return slices.Contains(slices.Concat(cs.Voters, cs.VotersOutgoing, cs.Learners, cs.LearnersNext), replica)
+}
+
+// votes says whether this replica is a voter, even if only until the end of the membership change
+// under way.
+func (r *Replica) votes() bool {
+	cs := r.confs.last()
+	return slices.Contains(cs.Voters, r.id) || slices.Contains(cs.VotersOutgoing, r.id)
+}
+
+// impossible returns why raft can't carry out a membership change on the current configuration, nil
+// if it can.
+//
+// Raft takes any change into the log, and panics when it is applied: on every replica, and again
+// after each restart. The current configuration is the one on which a proposed change will be
+// applied, because raft takes no second change before the first is applied.
+func (r *Replica) impossible(cc raftpb.ConfChangeV2) error {
+	_, err := configAfter(r.confs.last(), cc)
+	return err
+}
+
+// configAfter returns the configuration that a membership change leads to.
+func configAfter(cs raftpb.ConfState, cc raftpb.ConfChangeV2) (after tracker.Config, err error) {
+	c := confchange.Changer{Tracker: tracker.MakeProgressTracker(1, 0), LastIndex: 1}
+	if c.Tracker.Config, c.Tracker.Progress, err = confchange.Restore(c, cs); err != nil {
+		return after, err
+	}
+	autoLeave, joint := cc.EnterJoint()
+	switch {
+	case cc.LeaveJoint():
+		after, _, err = c.LeaveJoint()
+	case joint:
+		after, _, err = c.EnterJoint(autoLeave, cc.Changes...)
+	default:
+		after, _, err = c.Simple(cc.Changes...)
+	}
+	return after, err
+}
+
+// ConfirmWithout is Confirm for a leader that is told that another replica is fenced. Raft counts
+// that replica as active for a while yet. So for some election timeouts the leader refuses to
+// propose a configuration that has no majority without it. Earlier proposals precede the entry.
+func (r *Replica) ConfirmWithout(fenced uint64, done func(error)) {
+	r.shard.post(event{r: r, kind: evFunc, refuse: done, fn: func() {
+		r.fencedPeers = slices.DeleteFunc(r.fencedPeers, func(f fencedPeer) bool { return f.until <= r.tickCount })
+		r.fencedPeers = append(r.fencedPeers, fencedPeer{fenced, r.tickCount + uint64(leadership.Leniency*r.svc.cfg.ElectionTicks)})
+		r.confirms = append(r.confirms, done)
+	}})
+}
+
+// fencedPeer is a replica that counts as fenced until a tick.
+type fencedPeer struct{ replica, until uint64 }
+
+var errNeedsFenced = errors.New("the membership change needs the vote of a fenced replica")
+
+// needsFenced says whether a change leads to voters among which is one of fencedPeers, while the
+// active others are no majority.
+func (r *Replica) needsFenced(cc raftpb.ConfChangeV2) bool {
+	after, _ := configAfter(r.confs.last(), cc)
+	fenced, active := false, 0
+	for _, p := range r.progress() {
+		if _, votes := after.Voters[0][p.Replica]; !votes {
+			continue
+		}
+		if slices.ContainsFunc(r.fencedPeers, func(f fencedPeer) bool { return f.replica == p.Replica && r.tickCount < f.until }) {
+			fenced = true
+		} else if p.Active {
+			active++
+		}
+	}
+	return fenced && active <= len(after.Voters[0])/2
+}
+
+// A replica can be the only one that knows that it has left the Raft group: the others may lose the
+// new commit index in a power cut. Then they still need its vote. It refuses the vote if its log is
+// longer than theirs, and does not stand for election itself. So it adds its commit index to each
+// refusal (tellCommit). The candidate has the committed entry, because every log that can be
+// elected has it, and applies the membership change (learnCommit).
+
+// tellCommit adds the commit index and the term of its entry to refused votes, if this replica is
+// no longer a voter. Replicas of earlier releases ignore both.
+func (r *Replica) tellCommit(responses []raftpb.Message) {
+	for i := range responses {
+		m := &responses[i]
+		if !isVote(m) || !m.Reject {
+			continue
+		}
+		if r.votes() {
+			return
+		}
+		if term, err := r.store.Term(r.hard.Commit); err == nil {
+			m.Index, m.LogTerm = r.hard.Commit, term
+		}
+	}
+}
+
+// learnCommit takes the commit index from the refusal of a replica that has left the Raft group.
+func (r *Replica) learnCommit(m raftpb.Message) {
+	if m.Reject && r.view.Load().leader == 0 {
+		r.commitWithoutLeader(m.From, m.Term, m.Index, m.LogTerm)
+	}
+}
+
+// The replica with the longest log can also be the only one that does not know of a committed
+// change. It refuses its vote, and can't be elected itself: it takes itself for a learner, or asks
+// for the votes of a joint configuration that has ended. So a request for a pre-vote names the
+// candidate's commit index (offerCommit), and such a replica takes it (acceptCommit).
+
+// offerCommit adds the commit index to a request for a pre-vote, and the term of its entry as the
+// RejectHint. Replicas of earlier releases ignore both. A damaged log refuses writes before the
+// replica is fenced, so it may still have an entry that the committed one has replaced.
+func (r *Replica) offerCommit(m *raftpb.Message) {
+	if m.Type != raftpb.MsgPreVote || r.log.Damage() != nil {
+		return
+	}
+	if term, err := r.store.Term(r.hard.Commit); err == nil {
+		m.Commit, m.RejectHint = r.hard.Commit, term
+	}
+}
+
+// acceptCommit takes the commit index from a request for a pre-vote. Other voters do not, because
+// it would end their own campaigns. A learner does not wait until it has no leader: it has no
+// election timeout at which to forget a silent one.
+func (r *Replica) acceptCommit(m raftpb.Message) {
+	if joint := len(r.confs.last().VotersOutgoing) > 0; !r.votes() || joint && r.view.Load().leader == 0 {
+		r.commitWithoutLeader(m.From, m.Term-1, m.Commit, m.RejectHint) // m.Term is the candidate's next
+	}
+}
+
+// commitWithoutLeader commits the entry at index if it has entryTerm. The replica from, which is in
+// term, knows it to be committed. This replica moves on to that term, because the leader of an
+// earlier one may lack the entry.
+//
+// Package raft accepts a commit index only from a leader. So it gets an empty append, and forgets
+// this leader at once. Unlike a heartbeat, that has raft check the entry's term too: raft may have
+// replaced the entry since the last Ready.
+func (r *Replica) commitWithoutLeader(from, term, index, entryTerm uint64) {
+	if index <= r.hard.Commit {
+		return
+	}
+	if own, err := r.store.Term(index); err != nil || own != entryTerm {
+		return
+	}
+	r.logger.Info("a replica that does not lead knows of more committed entries", "replica", from, "index", index)
+	r.step(raftpb.Message{Type: raftpb.MsgApp, From: from, To: r.id, Term: max(term, r.rn.BasicStatus().Term),
+		Index: index, LogTerm: entryTerm, Commit: index})
+	if err := r.rn.ForgetLeader(); err != nil {
+		r.logger.Debug("the leader can't be forgotten", "error", err)
+	}
+}

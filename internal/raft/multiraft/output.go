@@ -1,0 +1,188 @@
+package multiraft
+
+import (
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/storage/wal"
+)
+
+// This file sends raft's messages to other replicas, and gives its writes to the log.
+
+// send sends one of raft's messages to another replica.
+func (r *Replica) send(m raftpb.Message) {
+	if m.Type == raftpb.MsgSnap {
+		r.snapshotEnds[m.To] = r.tickCount + snapshotTimeout
+	}
+	node, ok := r.nodeOf(m.To)
+	if !ok {
+		r.reportUnsent(m.To, m.Type == raftpb.MsgSnap)
+		return
+	}
+	// The snapshot's form depends on the node's version, which is unknown until it is connected.
+	version := uint32(0)
+	if known := r.svc.cfg.PeerVersion; known != nil && m.Type == raftpb.MsgSnap {
+		if version = known(node); version == 0 {
+			r.reportUnsent(m.To, true)
+			return
+		}
+	}
+	if err := r.translateSnapshot(&m, version); err != nil {
+		r.logger.Error("a snapshot can't be sent to a node that runs an earlier version", "node", node, "error", err)
+		r.copyFails[m.To] = true
+		r.reportUnsent(m.To, true)
+		return
+	}
+	send, complete := r.throttleAppend(&m, node)
+	if !complete {
+		r.reportUnsent(m.To, false)
+	}
+	if !send || r.caching.holdsSnapshot(r, &m) {
+		return
+	}
+	if m.Type == raftpb.MsgApp {
+		r.supersede(m.To)
+	}
+	r.svc.cfg.Sender.Send(node, transport.Envelope{Kind: transport.KindRaft, Group: r.raftGroup, From: r.id, To: m.To, Raft: m})
+}
+
+// reportUnsent tells raft that a message was not sent. It does so in a later event, because the
+// caller is in the middle of a Ready.
+func (r *Replica) reportUnsent(to uint64, snapshot bool) {
+	r.shard.post(event{r: r, kind: evFunc, fn: func() { r.messageLost(to, snapshot) }})
+}
+
+// messageLost tells raft that a message to a replica was lost.
+func (r *Replica) messageLost(to uint64, snapshot bool) {
+	r.wake() // it may have been the word that the group sleeps
+	r.rn.ReportUnreachable(to)
+	if _, sending := r.snapshotEnds[to]; snapshot && sending {
+		delete(r.snapshotEnds, to)
+		r.rn.ReportSnapshot(to, raft.SnapshotFailure)
+	}
+}
+
+// appendLog gives a MsgStorageAppend to the log. Its responses are sent once the write is durable,
+// or once the kernel has it if it may be cached.
+func (r *Replica) appendLog(m *raftpb.Message) {
+	if rule := brokenRule(r.hard, r.applied.Load(), m); rule != "" {
+		panic("a write for the log breaks a rule of Raft: " + rule) // fences the replica
+	}
+	w := wal.Write{Group: r.logID, Entries: m.Entries}
+	if hs := (raftpb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}); !raft.IsEmptyHardState(hs) {
+		w.Sync = hs.Term != r.hard.Term || hs.Vote != r.hard.Vote
+		r.hard = hs
+		r.commit.Store(hs.Commit)
+	}
+	if w.Sync = w.Sync || m.Snapshot != nil; !w.Sync && len(m.Entries) > 0 {
+		w.SyncWithin = r.caching.within(r, m.Entries)
+		w.Sync = w.SyncWithin == 0
+	}
+	if w.Sync || len(m.Entries) > 0 {
+		// A commit index is written only along with something else. After a restart the replica
+		// starts with the last one written, or with its checkpoint if that is later, and learns the
+		// current one from the leader. The exception is a membership change (saveCommit).
+		w.HardState = r.hard
+	}
+	if w.Sync {
+		r.savedCommit = r.hard.Commit
+	}
+	r.bind(m.Entries)
+	if m.Snapshot != nil && !raft.IsEmptySnap(*m.Snapshot) {
+		r.appendSnapshot(m, w)
+		return
+	}
+	if len(m.Entries) == 0 {
+		r.releaseBacklog()
+	}
+	backlog := r.backlog // released once the entries are durable
+	r.backlog = 0
+	responses := m.Responses
+	if len(responses) == 0 && backlog == 0 && !w.Sync && len(m.Entries) == 0 {
+		return
+	}
+	w.Done = func(err error) {
+		r.svc.backlog.Add(-backlog)
+		if err != nil {
+			r.logRefused(err)
+			return
+		}
+		r.deliver(responses)
+	}
+	r.svc.cfg.Log.Append(w)
+}
+
+// brokenRule names the rule of the Raft paper (figures 2 and 3) that a write would break, or
+// returns "". hard is the state of the write before, and applied the last applied index.
+func brokenRule(hard raftpb.HardState, applied uint64, m *raftpb.Message) string {
+	changes := m.Term != 0 // a write that leaves the hard state as it is has no term
+	switch {
+	case changes && m.Term < hard.Term:
+		return "the term goes back"
+	case changes && m.Term == hard.Term && hard.Vote != raft.None && m.Vote != hard.Vote:
+		return "a second vote in one term"
+	case changes && m.Commit < hard.Commit:
+		return "the commit index goes back"
+	case len(m.Entries) > 0 && m.Entries[0].Index <= applied:
+		return "an applied entry is replaced"
+	}
+	return ""
+}
+
+// appendSnapshot gives the log a write that replaces everything up to a snapshot by a checkpoint.
+// Once that is durable, the applier installs the snapshot, after everything that it has to apply
+// before. Only then does raft get the responses.
+func (r *Replica) appendSnapshot(m *raftpb.Message, w wal.Write) {
+	md := m.Snapshot.Metadata
+	w.Install = &wal.Checkpoint{Index: md.Index, Term: md.Term, ConfState: md.ConfState, State: m.Snapshot.Data}
+	if k, ok := r.sm.(LocalKeeper); ok {
+		w.Install.Local = k.LocalFor(md.Index)
+	}
+	r.installing, r.restored = true, md.Index
+	snap, responses := m.Snapshot, m.Responses
+	w.Done = func(err error) {
+		if err != nil {
+			r.logRefused(err)
+			return
+		}
+		r.applier.inbox.post(applyTask{r: r, install: snap, responses: responses})
+	}
+	r.svc.cfg.Log.Append(w)
+}
+
+// deliver sends the responses to a durable write. Those to this replica itself go straight to its
+// shard and can't be lost. A fenced replica sends nothing, because it may no longer have the
+// entries that it would acknowledge (wal.Log.MarkDamaged).
+func (r *Replica) deliver(responses []raftpb.Message) {
+	if r.fenced.Load() {
+		return
+	}
+	own := r.sendOthers(responses)
+	if len(own) > 0 {
+		r.shard.post(event{r: r, kind: evLocal, local: own})
+	}
+}
+
+// sendOthers sends the responses to other replicas, and returns those to this one.
+func (r *Replica) sendOthers(responses []raftpb.Message) (own []raftpb.Message) {
+	for _, m := range responses {
+		if m.To == r.id {
+			own = append(own, m)
+			continue
+		}
+		if node, ok := r.nodeOf(m.To); ok {
+			r.svc.cfg.Sender.Send(node, transport.Envelope{Kind: transport.KindRaft, Group: r.raftGroup, From: r.id, To: m.To, Raft: m})
+		}
+	}
+	return own
+}
+
+// releaseBacklog subtracts the received entries that were not given to the log from the service's
+// backlog.
+func (r *Replica) releaseBacklog() {
+	if r.backlog > 0 {
+		r.svc.backlog.Add(-r.backlog)
+		r.backlog = 0
+	}
+}

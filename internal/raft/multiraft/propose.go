@@ -1,0 +1,338 @@
+package multiraft
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+)
+
+// A proposal goes through these steps:
+//
+//  1. Enqueue, ProposeConfChange and Confirm accept it, and the shard queues it.
+//  2. propose, proposeConf and proposeConfirm make entries of it and give them to raft.
+//  3. bind learns index and term of those entries from the Ready that follows, and adds a waiter
+//     for each.
+//  4. The applier answers the waiter.
+
+// prepared is an entry that was proposed to raft and has no index yet.
+type prepared struct {
+	bound []Proposal // that the state machine has put into the entry
+	size  int64
+}
+
+// errConfDropped is the answer to a membership change that raft did not take.
+var errConfDropped = errors.New("another membership change is under way")
+
+type confProposal struct {
+	cc   raftpb.ConfChangeV2
+	done func(error)
+}
+
+// confWaiter waits for the membership change that has this data in the log.
+type confWaiter struct {
+	data []byte
+	done func(error)
+}
+
+// Enqueue offers a proposal. It never blocks. p.Done is called with the outcome.
+func (r *Replica) Enqueue(p Proposal) {
+	v := r.view.Load()
+	switch {
+	case r.fenced.Load():
+		p.Done(ErrFenced)
+		return
+	case !v.isLeader:
+		p.Done(r.notLeader())
+		return
+	}
+	size := int64(p.Size())
+	if q := r.queuedBytes.Add(size); q > r.svc.cfg.MaxQueuedBytes && q > size {
+		r.queuedBytes.Add(-size)
+		p.Done(ErrOverloaded)
+		return
+	}
+	r.shard.post(event{r: r, kind: evPropose, prop: p})
+}
+
+// RawProposal is a proposal of complete entry data, for state machines that take it as it is.
+type RawProposal struct {
+	Data   []byte
+	OnDone func(error)
+}
+
+// Size implements Proposal.
+func (p *RawProposal) Size() int { return len(p.Data) }
+
+// Done implements Proposal.
+func (p *RawProposal) Done(err error) { p.OnDone(err) }
+
+// Propose puts data into the log and waits until it is committed and applied here. An error
+// matching ErrNotLeader means that it is certainly not in the log, and names the leader if it is
+// known. ErrUnknownOutcome means that it may be; this is also the error if ctx ends first.
+func (r *Replica) Propose(ctx context.Context, data []byte) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	done := make(chan error, 1)
+	r.Enqueue(&RawProposal{Data: data, OnDone: func(err error) { done <- err }})
+	answer, err := clock.Recv(r.svc.cfg.Clock, ctx, done)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
+	}
+	return answer
+}
+
+// Confirm puts an empty entry into the log, and calls done with nil once it is committed and
+// applied here. done must not block. Errors are those of Propose.
+//
+// Its purpose is that a majority remembers the current configuration after a power cut of all
+// nodes. Otherwise the nodes could start with an earlier one, and need the votes of replicas that
+// have been deleted since. A commit index is not written to disk by itself, only together with
+// entries. So the entry brings to the disks of a majority that everything before it is committed,
+// including the configuration.
+func (r *Replica) Confirm(done func(error)) {
+	r.shard.post(event{r: r, kind: evFunc, fn: func() { r.confirms = append(r.confirms, done) }, refuse: done})
+}
+
+// ProposeConfChange puts a membership change into the log, and calls done once it is applied here.
+// Only one change may be under way at a time: raft replaces a second one by an empty entry, and
+// done gets an error.
+func (r *Replica) ProposeConfChange(cc raftpb.ConfChangeV2, done func(error)) {
+	r.shard.post(event{r: r, kind: evFunc, fn: func() {
+		r.confQueue = append(r.confQueue, confProposal{cc: cc, done: done})
+	}, refuse: done})
+}
+
+// AddLearner adds a replica that receives the log and does not vote, and waits until the change is
+// committed. A replica that is already a member stays as it is. In particular a voter stays a
+// voter, because the Raft group may need its vote for a majority.
+func (r *Replica) AddLearner(ctx context.Context, replica uint64, node int32) error {
+	cc := raftpb.ConfChangeV2{
+		Changes: []raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeAddLearnerNode, NodeID: replica}},
+		Context: binary.AppendVarint(nil, int64(node)),
+	}
+	done := make(chan error, 1)
+	answered := func(err error) { done <- err }
+	r.shard.post(event{r: r, kind: evFunc, refuse: answered, fn: func() {
+		if r.view.Load().ready && r.isMember(replica) {
+			answered(nil)
+			return
+		}
+		r.confQueue = append(r.confQueue, confProposal{cc: cc, done: answered})
+	}})
+	answer, err := clock.Recv(r.svc.cfg.Clock, ctx, done)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
+	}
+	return answer
+}
+
+// canPropose says whether raft would take a queued proposal now.
+func (r *Replica) canPropose() bool {
+	v := r.view.Load()
+	return len(r.queue) > 0 && v.ready && r.waiters.unapplied() < r.svc.cfg.MaxUnappliedBytes &&
+		r.resigning == nil && r.rn.BasicStatus().LeadTransferee == raft.None
+}
+
+// propose merges queued proposals into entries until the queue is empty or MaxUnappliedBytes is
+// reached. Proposals whose entry raft drops stay at the head of the queue (rule 18). If this
+// replica does not lead any more, the queued proposals fail: they are certainly in no log.
+func (r *Replica) propose() {
+	if len(r.queue) == 0 {
+		return
+	}
+	if v := r.view.Load(); !v.isLeader {
+		r.failQueue(r.notLeader())
+		return
+	}
+	limit := r.svc.cfg.MaxUnappliedBytes - r.waiters.unapplied()
+	for len(r.queue) > 0 && limit > 0 && r.canPropose() {
+		data, bound, taken := r.sm.Prepare(r.view.Load().term, r.queue, r.svc.cfg.MaxEntryBytes)
+		if len(data) > 0 {
+			if err := r.rn.Propose(data); err != nil {
+				r.sm.Abort()
+				// Only the proposals in the entry stay queued. Prepare has answered the others.
+				r.dequeue(taken, bound)
+				return
+			}
+			// bound may share the array of the queue, which dequeue overwrites.
+			r.prepared = append(r.prepared, prepared{bound: slices.Clone(bound), size: int64(len(data))})
+			limit -= int64(len(data))
+		}
+		r.dequeue(taken, nil)
+	}
+}
+
+// dequeue removes the first taken proposals from the queue, and puts keep back at its head.
+func (r *Replica) dequeue(taken int, keep []Proposal) {
+	var size int64
+	for _, p := range r.queue[:taken] {
+		size += int64(p.Size())
+	}
+	for _, p := range keep {
+		size -= int64(p.Size())
+	}
+	r.queuedBytes.Add(-size)
+	rest := r.queue[taken:]
+	n := copy(r.queue, append(append([]Proposal(nil), keep...), rest...))
+	clear(r.queue[n:])
+	r.queue = r.queue[:n]
+}
+
+// proposeConf proposes the next membership change. It waits until the term's no-op is applied, as
+// all proposals do. Until the no-op is committed an entry of an older leader may still take the
+// index, and the change's waiter could not be told that the change is lost (waiterList.add).
+func (r *Replica) proposeConf() {
+	v := r.view.Load()
+	if len(r.confQueue) == 0 || v.isLeader && !v.ready {
+		return
+	}
+	p := r.confQueue[0]
+	r.confQueue = slices.Delete(r.confQueue, 0, 1)
+	if !v.isLeader {
+		p.done(r.notLeader())
+		return
+	}
+	if err := r.impossible(p.cc); err != nil {
+		p.done(fmt.Errorf("the membership change can't be carried out: %w", err))
+		return
+	}
+	if r.needsFenced(p.cc) {
+		p.done(errNeedsFenced)
+		return
+	}
+	data, err := p.cc.Marshal()
+	if err == nil {
+		err = r.rn.ProposeConfChange(p.cc)
+	}
+	if err != nil {
+		p.done(r.notLeader())
+		return
+	}
+	r.confWaiters = append(r.confWaiters, confWaiter{data: data, done: p.done})
+}
+
+// proposeConfirm proposes one empty entry for all callers of Confirm that wait for one.
+func (r *Replica) proposeConfirm() {
+	if len(r.confirms) == 0 || r.confirming != nil {
+		return
+	}
+	v := r.view.Load()
+	if v.isLeader && !v.ready {
+		return
+	}
+	if !v.isLeader || r.rn.Propose(nil) != nil {
+		r.failConfirms(r.notLeader())
+		return
+	}
+	confirms := r.confirms
+	r.confirms, r.confirming = nil, func(err error) {
+		for _, done := range confirms {
+			done(err)
+		}
+	}
+}
+
+// bind adds a waiter for each entry that this replica has proposed. Raft has given the entries
+// their index and term by now. Every proposal is followed by a Ready before anything else is
+// stepped, so the new entries appear here in the order in which they were proposed.
+func (r *Replica) bind(entries []raftpb.Entry) {
+	for i := range entries {
+		if len(r.prepared) == 0 && len(r.confWaiters) == 0 && r.confirming == nil {
+			return
+		}
+		e := &entries[i]
+		w := waiter{index: e.Index, term: e.Term}
+		switch {
+		case e.Type == raftpb.EntryNormal && len(e.Data) > 0 && len(r.prepared) > 0:
+			w.bound, w.size = r.prepared[0].bound, r.prepared[0].size
+			r.prepared = slices.Delete(r.prepared, 0, 1)
+		case e.Type != raftpb.EntryNormal && len(r.confWaiters) > 0 && bytes.Equal(e.Data, r.confWaiters[0].data):
+			// The data is compared because raft proposes changes of its own: it may leave a joint
+			// configuration by itself.
+			w.single = r.confWaiters[0].done
+			r.confWaiters = slices.Delete(r.confWaiters, 0, 1)
+		case e.Type == raftpb.EntryNormal && len(e.Data) == 0 && r.confirming != nil:
+			w.single, r.confirming = r.confirming, nil
+		default:
+			continue
+		}
+		r.waiters.add(w)
+	}
+	// A membership change whose waiter is left over is not among the entries: raft has put an empty
+	// entry in its place.
+	for _, w := range r.confWaiters {
+		w.done(errConfDropped)
+	}
+	r.confWaiters = nil
+}
+
+func (r *Replica) failQueue(err error) {
+	queue := r.queue
+	r.queue = nil
+	for _, p := range queue {
+		r.queuedBytes.Add(-int64(p.Size()))
+		p.Done(err)
+	}
+}
+
+func (r *Replica) failConfQueue(err error) {
+	for _, p := range r.confQueue {
+		p.done(err)
+	}
+	r.confQueue = nil
+}
+
+func (r *Replica) failConfirms(err error) {
+	for _, done := range r.confirms {
+		done(err)
+	}
+	r.confirms = nil
+}
+
+// failAll answers all waiters, because the replica takes no part any more. It may be called again.
+func (r *Replica) failAll(err error) {
+	r.takeLeave()
+	if v := r.view.Load(); v.leader != 0 || v.isLeader {
+		r.publish(&view{term: v.term, leaderNode: -1})
+		if v.isLeader {
+			r.sm.LeaderLost(v.term)
+		}
+	}
+	r.failQueue(err)
+	r.reads.fail(err)
+	r.failConfQueue(err)
+	r.failConfirms(err)
+	if r.confirming != nil {
+		r.confirming(ErrUnknownOutcome)
+		r.confirming = nil
+	}
+	for _, w := range r.confWaiters {
+		w.done(ErrUnknownOutcome)
+	}
+	r.confWaiters = nil
+	for _, cp := range r.checkpoints {
+		if cp.done != nil {
+			cp.done(err)
+		}
+	}
+	r.checkpoints = nil
+	// A panic between Propose and the Ready that follows leaves proposals without an index.
+	for _, p := range r.prepared {
+		w := waiter{bound: p.bound}
+		w.done(ErrUnknownOutcome)
+	}
+	r.prepared = nil
+	// The applier may have fenced the replica, and answered all waiters, while the shard was adding
+	// some. No more are added from here on.
+	r.waiters.abandon()
+	r.releaseBacklog()
+}

@@ -1,0 +1,139 @@
+package multiraft
+
+import (
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+
+	"github.com/chronik-go/chronik/internal/raft/transport"
+)
+
+// A snapshot is only a description here: index, term, configuration, and the state machine's
+// summary of its state. A follower uses it in these steps:
+//
+//  1. The leader offers it in a MsgSnap (snapshotOffered).
+//  2. The state machine fetches its missing data (Stage), and reports progress to the leader
+//     meanwhile.
+//  3. The MsgSnap is given to raft, whose append makes log and state jump to the snapshot together
+//     (staged).
+//  4. The follower reports the outcome, and the leader tells raft (ReportSnapshot).
+//
+// Step 4 must happen for every attempt, because until then raft sends the follower no entries. So
+// the leader reports a failure if the follower is silent for snapshotTimeout (expireSnapshots), if
+// the offer was not sent (messageLost), and if the follower's node is down (peerDown) (rule 13).
+
+// snapshotTimeout is after how many ticks without a report from the follower an attempt counts as
+// failed.
+const snapshotTimeout = 50
+
+// stagingInterval is how often, in ticks, a follower reports that it is still fetching a snapshot.
+const stagingInterval = 5
+
+// raftProgress is raft's record of a follower on the leader.
+type raftProgress = tracker.Progress
+
+// snapshotReport is a follower's report about an attempt.
+type snapshotReport byte
+
+const (
+	snapshotProgress snapshotReport = iota + 1
+	snapshotDone
+	snapshotFailed
+)
+
+// staging is a snapshot that this follower is fetching.
+type staging struct {
+	msg  raftpb.Message
+	from Peer
+}
+
+// snapshotOffered handles a MsgSnap on the follower.
+func (r *Replica) snapshotOffered(m raftpb.Message, from Peer) {
+	if m.Snapshot == nil {
+		return
+	}
+	index := m.Snapshot.Metadata.Index
+	if m.Term < r.hard.Term || index <= r.commit.Load() {
+		r.step(m) // raft ignores it, and tells the leader how far this follower is
+		return
+	}
+	if r.installing {
+		return // once the earlier snapshot is installed, raft tells the leader how far this follower is
+	}
+	if s := r.staging; s != nil && s.msg.Snapshot.Metadata.Index >= index && s.from.Replica == m.From {
+		return // it is being fetched
+	}
+	snap := *m.Snapshot // a copy, because a sender in the same process may share the original
+	m.Snapshot = &snap
+	s := &staging{msg: m, from: from}
+	r.staging = s
+	r.sm.Stage(&snap, s.from, func(err error) {
+		r.shard.post(event{r: r, kind: evFunc, fn: func() { r.staged(s, err) }})
+	})
+}
+
+// translateSnapshot turns the state machine's data in a MsgSnap into the form that the follower's
+// node understands.
+func (r *Replica) translateSnapshot(m *raftpb.Message, version uint32) error {
+	t, ok := r.sm.(Translator)
+	if !ok || m.Type != raftpb.MsgSnap || m.Snapshot == nil {
+		return nil
+	}
+	data, err := t.SnapshotFor(version, m.Snapshot.Data)
+	snap := *m.Snapshot // raft keeps the original
+	snap.Data = data
+	m.Snapshot = &snap
+	return err
+}
+
+// staged ends the staging of a snapshot on the follower.
+func (r *Replica) staged(s *staging, err error) {
+	if r.staging != s {
+		// A newer offer has replaced it. A report about this one would end the leader's attempt
+		// with the newer one, and the leader would offer yet another, for as long as there are
+		// writes.
+		return
+	}
+	r.staging = nil
+	if err != nil {
+		r.logger.Warn("catching up from the leader failed; it will offer again", "error", err)
+		r.reportSnapshot(s.from, snapshotFailed)
+		return
+	}
+	r.step(s.msg)
+	if !r.installing && r.rn.HasReady() {
+		// Raft already uses the snapshot's configuration. So the snapshot is given to the log
+		// before any other event is handled.
+		r.ready(r.rn.Ready())
+	}
+	r.reportSnapshot(s.from, snapshotDone)
+}
+
+func (r *Replica) reportSnapshot(to Peer, report snapshotReport) {
+	to.Send(transport.KindSnapStatus, []byte{byte(report)})
+}
+
+func (r *Replica) stagingTick() {
+	if r.staging != nil && r.tickCount%stagingInterval == 0 {
+		r.reportSnapshot(r.staging.from, snapshotProgress)
+	}
+}
+
+// snapshotReported handles a follower's report on the leader.
+func (r *Replica) snapshotReported(from uint64, body []byte) {
+	if _, sending := r.snapshotEnds[from]; !sending || len(body) != 1 {
+		return
+	}
+	switch snapshotReport(body[0]) {
+	case snapshotProgress:
+		r.snapshotEnds[from] = r.tickCount + snapshotTimeout
+	case snapshotDone:
+		delete(r.snapshotEnds, from)
+		delete(r.copyFails, from)
+		r.rn.ReportSnapshot(from, raft.SnapshotFinish)
+	case snapshotFailed:
+		delete(r.snapshotEnds, from)
+		r.copyFails[from] = true
+		r.rn.ReportSnapshot(from, raft.SnapshotFailure)
+	}
+}

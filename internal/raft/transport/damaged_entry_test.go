@@ -1,0 +1,59 @@
+package transport
+
+import (
+	"bytes"
+	"hash/crc32"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+)
+
+// An entry was damaged in the sender's memory after its checksum was known, so the receiver refuses
+// the frame. The sender must not send the same frame for ever: no other group's message would get
+// through. The receiver gets the damaged entry, and its partition finds the damage.
+func TestADamagedEntryDoesNotBlockAPeer(t *testing.T) {
+	sound := bytes.Repeat([]byte("sound"), 5000)
+	damaged := bytes.Clone(sound)
+	damaged[9999] ^= 4
+	var asked atomic.Int64
+	c := clock.NewSim(time.UnixMilli(1_700_000_000_000))
+	b := newNode(t, 2).started()
+	a := newNode(t, 1, func(cfg *Config, _ *recorder) {
+		cfg.Clock = c
+		cfg.Checksum = func(data []byte) uint32 {
+			asked.Add(1)
+			if bytes.Equal(data, damaged) {
+				data = sound
+			}
+			return crc32.Checksum(data, castagnoli)
+		}
+	})
+	a.connect(b)
+	// arrives sends a group's entry until the peer has it, as raft does.
+	arrives := func(group uint64, data []byte) func() bool {
+		return func() bool {
+			a.cl.Send(2, appendMsg(group, 2, 1, data))
+			for _, e := range b.rec.received() {
+				if e.Group == group {
+					return bytes.Equal(e.Raft.Entries[0].Data, data)
+				}
+			}
+			return false
+		}
+	}
+	within(t, "a sound entry arrives", arrives(1, sound))
+	if asked.Load() == 0 {
+		t.Error("the known checksum was not used")
+	}
+	within(t, "the damaged entry arrives", arrives(2, damaged))
+	if len(b.log.lines("a peer sent a damaged frame")) == 0 {
+		t.Error("the peer took the damaged entry for a sound one at once")
+	}
+	within(t, "another group's entry arrives", arrives(3, sound))
+
+	before := asked.Load()
+	c.Advance(sumItselfFor)
+	within(t, "known checksums are used again", func() bool { return arrives(4, sound)() && asked.Load() > before })
+}

@@ -1,0 +1,105 @@
+package registry
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/schema/catalog"
+)
+
+// serveAsLeader answers a request on the node that leads the topic. It takes a copy of the call,
+// because each attempt has its own leader.
+func (r *Registry) serveAsLeader(ctx context.Context, c call) *answer {
+	r.startLoader()
+	if r.cfg.Image().Recovering(metadata.SchemasTopic, 0) {
+		return failed(coord.ErrLoading, false) // The recovery has not raised the floor of ids yet.
+	}
+	if err := r.ctx.Err(); err != nil {
+		return failed(err, false)
+	}
+	c.leader = &leader{registry: r, ctx: ctx}
+	for {
+		result, err := c.route.handle(&c)
+		if err == nil {
+			return answerOf(result)
+		}
+		if ctx.Err() != nil {
+			return failed(err, true) // The write may still be under way.
+		}
+		if !errors.Is(err, errChanged) {
+			return failed(err, c.leader.wrote.Load())
+		}
+	}
+}
+
+// leader gives one request access to the state. The functions that its methods take run under the
+// shard's lock.
+type leader struct {
+	registry *Registry
+	ctx      context.Context
+	wrote    atomic.Bool // the request's last decision had records
+}
+
+// peek looks at the state without asking a quorum. No answer may depend on that alone.
+func (l *leader) peek(f func(*state)) error {
+	err := coord.ErrLoading
+	l.registry.runtime.EachServing(func(served coord.State) {
+		s := served.(*state)
+		err = s.checkCurrent()
+		if err == nil {
+			f(s)
+		}
+	})
+	return err
+}
+
+// read returns the result of f once a quorum has confirmed that this node leads.
+func (l *leader) read(f func(*catalog.Catalog) (any, error)) (any, error) {
+	return l.withQuorum(func(s *state, done func(any, error)) {
+		result, err := f(s.catalog)
+		s.reply(done, result, err)
+	})
+}
+
+// write calls decide when all earlier writes are committed, and returns the decision's result when
+// its records are committed too.
+func (l *leader) write(decide change) (any, error) {
+	decideInTime := func(all *catalog.Catalog) (decision, error) {
+		if l.ctx.Err() != nil {
+			return decision{}, coord.ErrNotAvailable
+		}
+		d, err := decide(all)
+		l.wrote.Store(err == nil && len(d.records) > 0)
+		return d, err
+	}
+	return l.withQuorum(func(s *state, done func(any, error)) {
+		s.enqueue(write{decide: decideInTime, done: done})
+	})
+}
+
+// withQuorum calls handle, and returns what that passes to done once a quorum has confirmed it.
+func (l *leader) withQuorum(handle func(s *state, done func(any, error))) (any, error) {
+	type outcome struct {
+		result any
+		err    error
+	}
+	answered := make(chan outcome, 1)
+	confirmed := func(result any, err error) { answered <- outcome{result, err} }
+	coord.AskPartition(l.registry.runtime, 0, confirmed, func(served coord.State, done func(any, error)) {
+		s := served.(*state)
+		if err := s.checkCurrent(); err != nil {
+			s.reply(done, nil, err)
+			return
+		}
+		handle(s, done)
+	})
+	o, err := clock.Recv(l.registry.cfg.Clock, l.ctx, answered)
+	if err != nil {
+		return nil, err
+	}
+	return o.result, o.err
+}

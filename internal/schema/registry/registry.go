@@ -1,0 +1,276 @@
+// Package registry is a schema registry with Confluent's REST API. Its state is the topic _schemas,
+// whose leader decides. An id means one schema for ever, and every node finds an answered one.
+//
+// A request takes these steps:
+//
+//  1. The node that the client has asked finds the route, and checks the client's permissions
+//     (Registry.Serve). It answers from its cache only if the request names a schema by its id.
+//  2. It makes sure that the topic is the registry's, and sends the request to the topic's leader.
+//     While there is none, it waits: older clients take an error as final.
+//  3. The leader parses and compares schemas without a lock. Then it decides under the lock, one
+//     write at a time, and begins again if the subject has changed meanwhile.
+//  4. The answer leaves the leader when a quorum has confirmed it (coord.Ask).
+//  5. The first node removes from it what the client may not see.
+//
+// What a write changes is decided by a function from the catalog to a decision, which does no I/O:
+// see delete.go, register.go and settings.go.
+//
+// The package opens no port, and waits through package clock, so the simulator runs it.
+package registry
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/schema"
+	"github.com/chronik-go/chronik/internal/schema/catalog"
+)
+
+const (
+	// Method is the call by which a node sends a request to the leader.
+	Method uint16 = 0x0c00
+	// MaxBody bounds the body of a request, in bytes. JSON's escapes make a schema longer.
+	MaxBody = 3 * schema.MaxText
+	// RequestTimeout is how long a request waits for an answer of a leader.
+	RequestTimeout = 25 * time.Second
+	// attemptTimeout bounds the wait for one leader.
+	attemptTimeout = 10 * time.Second
+	// The pause between attempts doubles from minBackoff to maxBackoff.
+	minBackoff = 2 * time.Millisecond
+	maxBackoff = 200 * time.Millisecond
+	// maxParsers is how many requests parse schemas at a time. A parser may take a hundred times
+	// the memory of its text.
+	maxParsers = 2
+)
+
+// Config holds the dependencies of a Registry. All are required.
+type Config struct {
+	Node   int32
+	Clock  clock.Clock
+	Logger *slog.Logger
+	Image  func() *metadata.Image
+	// Claim keeps older nodes out of the cluster, and creates the topic. It refuses a topic that is
+	// not marked as the registry's.
+	Claim func(ctx context.Context) error
+	// Log is that of coord.Config.
+	Log func(partition int32) (coord.Log, bool)
+	// Leader returns the node that leads a Raft group, -1 if none is known.
+	Leader func(raftGroup uint64) (node, epoch int32)
+	// Call is transport.Client.Call.
+	Call func(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error)
+}
+
+// Request is a request of the REST API. Path and Query have their escapes. Nodes of different
+// releases exchange it, so its JSON must not change.
+type Request struct {
+	Method string `json:"Method"`
+	Path   string `json:"Path"`
+	Query  string `json:"Query"`
+	Body   []byte `json:"Body"`
+}
+
+// Registry is a node's part of the registry. Every node has one, because each may lead the topic.
+// It is safe for concurrent use.
+type Registry struct {
+	cfg         Config
+	runtime     *coord.Runtime
+	freeParsers chan struct{} // has an element for each request that may begin to parse
+	cache       cache
+
+	start  sync.Once // starts the loader with the first request
+	loader clock.Group
+	ctx    context.Context
+	cancel context.CancelFunc
+}
+
+// New returns a Registry, which does nothing until its first request.
+func New(cfg Config) (*Registry, error) {
+	r := &Registry{cfg: cfg, freeParsers: make(chan struct{}, maxParsers), loader: clock.Group{Clock: cfg.Clock}}
+	for range maxParsers {
+		r.freeParsers <- struct{}{}
+	}
+	runtime, err := coord.NewRuntime(coord.Config{
+		Clock:      cfg.Clock,
+		Logger:     cfg.Logger,
+		Topic:      metadata.SchemasTopic,
+		Partitions: func() int32 { return 1 },
+		Log: func(partition int32) (coord.Log, bool) {
+			log, ok := cfg.Log(partition)
+			return claimedLog{Log: log, registry: r}, ok
+		},
+		New: func(s *coord.Shard) coord.State { return &state{shard: s, log: cfg.Log, catalog: catalog.New()} },
+	})
+	if err != nil {
+		return nil, err
+	}
+	r.runtime = runtime
+	r.ctx, r.cancel = context.WithCancel(context.Background())
+	return r, nil
+}
+
+// claimedLog is a log that leads only while the topic is marked as the registry's.
+type claimedLog struct {
+	coord.Log
+	registry *Registry
+}
+
+// Leading implements coord.Log.
+func (l claimedLog) Leading() uint64 {
+	if !l.registry.topic().OfRegistry() {
+		return 0
+	}
+	return l.Log.Leading()
+}
+
+// topic returns the topic _schemas, or nil.
+func (r *Registry) topic() *metadata.Topic { return r.cfg.Image().Topics.At(metadata.SchemasTopic) }
+
+// Wake is called when the topic or its leader may have changed. It does not block.
+func (r *Registry) Wake() { r.runtime.Wake() }
+
+// Close drops the state. Requests that wait for it go to the next leader.
+func (r *Registry) Close() {
+	r.cancel()
+	r.start.Do(func() {}) // No request can start the loader from now on.
+	r.loader.Wait()
+}
+
+// Serve returns the HTTP status and the body that answer a client's request. The caller must not
+// change the body.
+func (r *Registry) Serve(ctx context.Context, req Request, may Permissions) (status int, body []byte) {
+	body, err := r.serve(ctx, req, may)
+	if err != nil {
+		return refusalOf(err).Answer()
+	}
+	return 200, body
+}
+
+func (r *Registry) serve(ctx context.Context, req Request, may Permissions) ([]byte, error) {
+	c, err := parseCall(req)
+	if err != nil {
+		return nil, err
+	}
+	if err := may.check(c); err != nil {
+		return nil, err
+	}
+	if c.route.fixed != "" {
+		return []byte(c.route.fixed), nil
+	}
+	key, cacheable := r.cacheKeyOf(c)
+	if cacheable {
+		// A refusal never comes from the cache, because more subjects may have the schema by now.
+		if a := r.cache.get(key, r.cfg.Clock.Now()); a != nil && may.readsAny(a.Subjects) {
+			return a.Body, nil
+		}
+	}
+	a, err := r.askLeader(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if cacheable {
+		r.cache.put(key, a, r.cfg.Clock.Now())
+	}
+	return may.visible(a, c.query)
+}
+
+// cacheKeyOf returns the key of a request in the cache. ok is false if its answer is not cached.
+func (r *Registry) cacheKeyOf(c *call) (key cacheKey, ok bool) {
+	topic := r.topic()
+	if !c.route.cached || !topic.OfRegistry() {
+		return cacheKey{}, false
+	}
+	return cacheKey{topic: topic.ID, path: c.Path, query: c.Query}, true
+}
+
+// askLeader repeats a request until a leader has answered it, for at most RequestTimeout.
+func (r *Registry) askLeader(ctx context.Context, c *call) (*answer, error) {
+	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, RequestTimeout)
+	defer cancel()
+	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
+		a := r.attempt(ctx, c)
+		retry, err := decideRetry(a, c.Method)
+		if err != nil {
+			return nil, err
+		}
+		if !retry {
+			return a, nil
+		}
+		if err := clock.Sleep(ctx, r.cfg.Clock, backoff); err != nil {
+			return nil, refuse(timedOut,
+				"no leader of %s has answered in time (%s): try again, or see chronik cluster status",
+				metadata.SchemasTopic, a.RetryReason)
+		}
+	}
+}
+
+// attempt sends a request to the node that leads the topic at present, which may be this one.
+func (r *Registry) attempt(ctx context.Context, c *call) *answer {
+	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, attemptTimeout)
+	defer cancel()
+	if err := r.cfg.Claim(ctx); err != nil {
+		return failed(err, false)
+	}
+	node := r.leaderNode()
+	switch node {
+	case -1:
+		return &answer{RetryReason: "none is known"}
+	case r.cfg.Node:
+		return r.serveAsLeader(ctx, *c)
+	}
+	a, err := r.forward(ctx, node, c.Request)
+	if err != nil {
+		mayHaveArrived := !errors.Is(err, transport.ErrPeerDown)
+		return failed(err, mayHaveArrived)
+	}
+	return a
+}
+
+// leaderNode returns the node that leads the topic, -1 if none is known.
+func (r *Registry) leaderNode() int32 {
+	topic := r.topic()
+	if topic == nil {
+		return -1
+	}
+	node, _ := r.cfg.Leader(topic.Partitions[0].Group)
+	return node
+}
+
+// forward sends a request to another node, whose HandleCall answers it.
+func (r *Registry) forward(ctx context.Context, node int32, req Request) (*answer, error) {
+	body, err := r.cfg.Call(ctx, node, Method, catalog.Marshal(req))
+	if err != nil {
+		return nil, err
+	}
+	a := new(answer)
+	if err := json.Unmarshal(body, a); err != nil {
+		return nil, err
+	}
+	return a, nil
+}
+
+// HandleCall answers a call of Method. The other node has checked the client's permissions.
+func (r *Registry) HandleCall(ctx context.Context, body []byte) ([]byte, error) {
+	var req Request
+	if err := json.Unmarshal(body, &req); err != nil {
+		return nil, err
+	}
+	c, err := parseCall(req)
+	if err != nil {
+		return catalog.Marshal(failed(err, false)), nil
+	}
+	return catalog.Marshal(r.serveAsLeader(ctx, *c)), nil
+}
+
+// startLoader starts the goroutine that loads the topic whenever this node leads it, unless it runs
+// already.
+func (r *Registry) startLoader() {
+	r.start.Do(func() { r.loader.Go(func() { r.runtime.Run(r.ctx) }) })
+}

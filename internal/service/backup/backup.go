@@ -1,0 +1,125 @@
+// Package backup does the work in the bucket that concerns a whole cluster: it claims the bucket,
+// saves the metadata, makes backups, clears deleted topics away, and restores clusters and topics.
+// The node that leads the metadata does it. All its state is in the bucket, so a backup outlives
+// the loss of any nodes.
+//
+// The decisions are functions that do no I/O: decideClaim says who owns the bucket, decideSchedule
+// which backups begin and expire, and decideTidy and clearable which deleted topics lose their objects.
+package backup
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/service/tier"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/storage/objstore"
+)
+
+// Config holds the dependencies of a Service.
+type Config struct {
+	Tier       *tier.Service
+	Controller *controller.Controller
+	Settings   config.Remote
+	// Leader returns the node that leads a Raft group, or -1.
+	Leader func(raftGroup uint64) int32
+	// Live reports whether a node can be reached.
+	Live func(node int32) bool
+	// Number returns the value of a broker config.
+	Number func(name string) int64
+	// TrustsClock reports whether this node's clock may decide that something is old.
+	TrustsClock func() bool
+	// EarlierGroups returns metadata.Bucket.EarlierGroups for the clusters that are restored from
+	// this one.
+	EarlierGroups func() bool
+}
+
+// Service is a node's part in that work. It is safe for concurrent use.
+type Service struct {
+	Config
+	store objstore.Store
+	clock clock.Clock
+	log   *slog.Logger
+
+	saved     savedImage // only saveImage uses it
+	keepUntil time.Time  // no backup expires before it; only followSchedule uses it
+
+	mu       sync.Mutex
+	failures map[string]error // by the name of a duty
+	running  objformat.Backup // the backup that this node is making, with its Note
+}
+
+// New returns a service that does nothing before Restore or Run.
+func New(cfg Config) *Service {
+	return &Service{
+		Config:   cfg,
+		store:    cfg.Tier.Cache.Store(),
+		clock:    cfg.Tier.Clock,
+		log:      cfg.Tier.Logger,
+		failures: map[string]error{},
+	}
+}
+
+// duty is work that the leader of the metadata repeats.
+type duty struct {
+	name  string        // appears in logs and in the status
+	every time.Duration // the pause after a success
+	// whileUnusable says that the duty runs only while the bucket can't be used. All others run
+	// only while it can.
+	whileUnusable bool
+	do            func(context.Context) error
+}
+
+// Run works until ctx ends.
+func (s *Service) Run(ctx context.Context) {
+	g := clock.Group{Clock: s.clock}
+	for _, d := range []duty{
+		{name: "claiming the bucket", every: s.Tier.Tick, whileUnusable: true, do: s.claimIfWanted},
+		{name: "saving the metadata", every: s.Tier.Check, do: s.saveImage},
+		{name: "making backups", do: s.followSchedule},
+		{name: "clearing deleted topics away", every: s.Tier.Grace, do: s.tidy},
+	} {
+		g.Go(func() { s.repeat(ctx, d) })
+	}
+	g.Wait()
+}
+
+// repeat does a duty at its intervals until ctx ends. After a failure it tries again with growing pauses.
+func (s *Service) repeat(ctx context.Context, d duty) {
+	var due time.Time
+	backoff := s.Tier.Tick
+	for clock.Sleep(ctx, s.clock, s.Tier.Tick/2) == nil {
+		unusable := s.Tier.BucketState().Err != nil
+		if !s.Controller.Leads() || unusable != d.whileUnusable {
+			s.recordOutcome(ctx, d, nil)
+			continue
+		}
+		if s.clock.Now().Before(due) {
+			continue
+		}
+		err := d.do(ctx)
+		if err != nil {
+			due = s.clock.Now().Add(backoff)
+			backoff = min(2*backoff, max(d.every, s.Tier.Check))
+		} else {
+			due = s.clock.Now().Add(d.every)
+			backoff = s.Tier.Tick
+		}
+		s.recordOutcome(ctx, d, err)
+	}
+}
+
+// recordOutcome keeps the outcome of a duty for reports. Of consecutive failures it logs the first.
+func (s *Service) recordOutcome(ctx context.Context, d duty, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err != nil && s.failures[d.name] == nil && ctx.Err() == nil {
+		s.log.Warn("the cluster's work in the bucket fails; it is tried again", "work", d.name, "error", err)
+	}
+	s.failures[d.name] = err
+}

@@ -1,0 +1,139 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/service/tier"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+)
+
+const (
+	// maxBackups is the number of backups at which users can create no more.
+	// A sweep reads one list for each backup.
+	maxBackups = 2000
+	// storeTimeout bounds a command's first wait for the store, so that its client learns the reason.
+	storeTimeout = 8 * time.Second
+)
+
+// Execute implements broker.Backups. Any node can execute a command.
+func (s *Service) Execute(ctx context.Context, cmd objformat.Command) error {
+	backups, err := s.awaitBackups(ctx)
+	if err != nil {
+		return err
+	}
+	switch {
+	case cmd.Restore != "":
+		return s.restoreTopic(ctx, cmd)
+	case cmd.Delete != "":
+		return s.deleteBackup(ctx, cmd, backups)
+	}
+	return s.createBackup(ctx, cmd.Create, backups)
+}
+
+// awaitBackups returns a fresh listing of the backups. If the cluster has just started, it waits
+// until the bucket is claimed.
+func (s *Service) awaitBackups(ctx context.Context) ([]objformat.Backup, error) {
+	limited, cancel := clock.WithTimeout(ctx, s.clock, storeTimeout)
+	defer cancel()
+	state := s.Tier.Refresh(limited)
+	for errors.Is(state.Err, tier.ErrUnclaimed) {
+		// A cluster with older nodes makes no claim, so waiting would be of no use.
+		if err := s.Controller.RequireVersion(ctx, transport.BucketVersion); err != nil {
+			return nil, err
+		}
+		if clock.Sleep(ctx, s.clock, s.Tier.Tick/4) != nil {
+			break
+		}
+		state = s.Tier.Refresh(ctx)
+	}
+	return state.Backups, state.Err
+}
+
+// withName returns the backups that have a name.
+func withName(all []objformat.Backup, name string) []objformat.Backup {
+	return slices.DeleteFunc(slices.Clone(all), func(b objformat.Backup) bool { return b.Name != name })
+}
+
+// decideCreate returns an error if a user may not create a backup with a name. Otherwise it returns
+// the failed backups that the new one replaces.
+func decideCreate(name string, all []objformat.Backup) (replaced []objformat.Backup, err error) {
+	named := withName(all, name)
+	switch {
+	case strings.HasPrefix(name, scheduledPrefix):
+		return nil, fmt.Errorf("names that begin with %q are for the backups that the cluster makes "+
+			"and deletes by itself", scheduledPrefix)
+	case slices.ContainsFunc(named, func(b objformat.Backup) bool { return b.State != objformat.Failed }):
+		return nil, fmt.Errorf("a backup named %q exists: delete it, or choose another name", name)
+	case len(all) >= maxBackups:
+		return nil, fmt.Errorf("the bucket has %d backups: delete some first", len(all))
+	}
+	if err := objformat.CheckBackupName(name); err != nil {
+		return nil, err
+	}
+	return named, nil
+}
+
+// createBackup begins a backup. The leader of the metadata completes it.
+func (s *Service) createBackup(ctx context.Context, name string, all []objformat.Backup) error {
+	replaced, err := decideCreate(name, all)
+	if err != nil {
+		return err
+	}
+	if err := s.remove(ctx, replaced); err != nil {
+		return err
+	}
+	return s.mark(ctx, objformat.Backup{Name: name, Began: s.clock.Now()}, objformat.Begun, nil)
+}
+
+// decideDelete returns the backups that a command deletes. There is at least one, or an error.
+func decideDelete(cmd objformat.Command, all []objformat.Backup) ([]objformat.Backup, error) {
+	if cmd.Create != "" {
+		return nil, errors.New("a command can't both create and delete a backup: send two commands")
+	}
+	named := withName(all, cmd.Delete)
+	if len(named) == 0 {
+		return nil, fmt.Errorf("there is no backup named %.120q", cmd.Delete)
+	}
+	return named, nil
+}
+
+// deleteBackup deletes what decideDelete returns, unless a restore may be reading it.
+func (s *Service) deleteBackup(ctx context.Context, cmd objformat.Command, all []objformat.Backup) error {
+	named, err := decideDelete(cmd, all)
+	if err != nil {
+		return err
+	}
+	if named[0].State == objformat.Done && s.restoreRuns(ctx) {
+		return errors.New("partitions are being restored, perhaps from this backup: " +
+			"wait for them, or delete their topics")
+	}
+	return s.remove(ctx, named)
+}
+
+// mark gives a backup a state, and tells the nodes.
+func (s *Service) mark(ctx context.Context, b objformat.Backup, state objformat.State, document any) error {
+	defer s.refreshAll(ctx) // Even a write that has failed may have taken effect.
+	return objformat.Put(ctx, s.store, b.Key(state), document)
+}
+
+// remove deletes backups, and tells the nodes. Sweeps and tidy delete the objects that they leave.
+func (s *Service) remove(ctx context.Context, backups []objformat.Backup) error {
+	if len(backups) == 0 {
+		return nil
+	}
+	defer s.refreshAll(ctx)
+	for _, b := range backups {
+		if err := s.store.Delete(ctx, b.Key(objformat.Begun)); err != nil {
+			return err
+		}
+		s.log.Info("a backup is deleted", "backup", b.Name)
+	}
+	return nil
+}

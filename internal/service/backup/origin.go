@@ -1,0 +1,71 @@
+package backup
+
+import (
+	"context"
+	"maps"
+
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/storage/objstore"
+)
+
+// parallelLookups is how many partitions' newest lists are looked for at a time.
+const parallelLookups = 64
+
+// restoredTopic returns the request that creates a topic from its pins, in a cluster with so many
+// nodes. foreign says that the pins are in the bucket of --restore-from.
+func restoredTopic(t objformat.Topic, foreign bool, nodes int) controller.NewTopic {
+	origin := &metadata.Origin{Topic: t.ID, Foreign: foreign}
+	configs := map[string]string{}
+	maps.Copy(configs, t.Configs)
+	for _, pin := range t.Partitions {
+		origin.Lists = append(origin.Lists, pin.Name)
+		origin.Term = max(origin.Term, pin.Term+metadata.RecoveryGap)
+		if pin.Tiered { // The configs may be older than the list, and would delete its records.
+			configs[config.RemoteEnable] = "true"
+		}
+	}
+	return controller.NewTopic{
+		Name:              t.Name,
+		Partitions:        int32(len(t.Partitions)),
+		ReplicationFactor: int16(min(t.Replication, nodes)),
+		Configs:           configs,
+		Origin:            origin,
+	}
+}
+
+// useNewestLists gives each partition of the topics that has no pin its newest list, if it has one.
+func (s *Service) useNewestLists(ctx context.Context, from objstore.Store, topics []objformat.Topic) error {
+	type lookup struct {
+		folder objformat.Folder
+		pin    *objformat.Pin
+	}
+	var lookups []lookup
+	for _, t := range topics {
+		for i, pin := range t.Partitions {
+			if pin.Name == "" {
+				lookups = append(lookups, lookup{objformat.FolderOf(t.ID, int32(i)), &t.Partitions[i]})
+			}
+		}
+	}
+	return objformat.Parallel(s.clock, len(lookups), parallelLookups, func(i int) error {
+		return useNewestList(ctx, from, lookups[i].folder, lookups[i].pin)
+	})
+}
+
+// useNewestList sets pin to the newest list in a folder, if there is one.
+func useNewestList(ctx context.Context, from objstore.Store, f objformat.Folder, pin *objformat.Pin) error {
+	version, err := objformat.Highest(ctx, from, f.Key(objformat.Lists))
+	if err != nil || version == 0 {
+		return err
+	}
+	name := objformat.Lists + objformat.Numbered(version)
+	saved, err := objformat.Get[objformat.Saved](ctx, from, f.Key(name))
+	if err != nil {
+		return err
+	}
+	*pin = saved.Pin(name)
+	return nil
+}

@@ -1,0 +1,131 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/service/tier"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+)
+
+// Method is the call between nodes that carries a Request and its Report, in JSON.
+const Method uint16 = 0x1201
+
+// Request asks a node for its Report.
+type Request struct {
+	objformat.Query
+	// Refresh asks it to refresh its tier.BucketState instead. The report is then empty.
+	Refresh bool `json:"Look"`
+}
+
+// Report is one node's part of a objformat.Status.
+type Report struct {
+	objformat.Usage
+	Running objformat.Backup // the backup that the node is making, or zero
+}
+
+// askTimeout bounds the wait for the nodes' answers.
+const askTimeout = 3 * time.Second
+
+// Handle answers a request on this node.
+func (s *Service) Handle(ctx context.Context, req Request) (Report, error) {
+	if req.Refresh {
+		s.Tier.Refresh(ctx)
+		return Report{}, nil
+	}
+	return s.Report(req.Query), nil
+}
+
+// Report returns this node's report. One about a topic has nothing about the cluster's duties.
+func (s *Service) Report(q objformat.Query) Report {
+	r := Report{Usage: s.Tier.Usage(q)}
+	if q.Topic != "" {
+		return r
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(s.failures)) {
+		if err := s.failures[name]; err != nil {
+			r.Add(objformat.Usage{Problems: []string{name + ": " + err.Error()}})
+		}
+	}
+	r.Running = s.running
+	return r
+}
+
+// WithoutBucket returns what takes the place of Handle on a node without a Service.
+func WithoutBucket(node int32) func(context.Context, Request) (Report, error) {
+	return func(_ context.Context, req Request) (Report, error) {
+		problem := fmt.Sprintf("node %d has no bucket: start it with the --remote-url of the others", node)
+		return Report{Usage: objformat.Usage{Topic: req.Topic, Problems: []string{problem}}}, nil
+	}
+}
+
+// askAll sends a request to all nodes. The reports of those that do not answer are zero.
+func (s *Service) askAll(ctx context.Context, req Request) []Report {
+	ctx, cancel := clock.WithTimeout(ctx, s.clock, askTimeout)
+	defer cancel()
+	nodes := slices.Sorted(maps.Keys(s.Tier.Image().Nodes))
+	reports := make([]Report, len(nodes))
+	g := clock.Group{Clock: s.clock}
+	for i, node := range nodes {
+		if s.Live(node) {
+			g.Go(func() { reports[i], _ = tier.Call(ctx, s.Tier, node, Method, req, s.Handle) })
+		}
+	}
+	g.Wait()
+	return reports
+}
+
+// refreshAll tells all nodes that the bucket's owner or backups have changed. A node that misses
+// this finds the change with its next regular refresh.
+func (s *Service) refreshAll(ctx context.Context) { s.askAll(ctx, Request{Refresh: true}) }
+
+// Status implements broker.Backups. It asks the nodes, and not the store.
+func (s *Service) Status(ctx context.Context, q objformat.Query) objformat.Status {
+	state := s.Tier.BucketState()
+	st := objformat.Status{
+		Usage:    objformat.Usage{Topic: q.Topic},
+		Backups:  append([]objformat.Backup{}, state.Backups...), // never nil, so that the JSON has a list
+		Interval: s.Number(config.BackupInterval),
+	}
+	if neverRead := state.Owner.Epoch == 0; neverRead && !errors.Is(state.Err, tier.ErrUnclaimed) {
+		st.Unlisted = fmt.Sprint(state.Err)
+	}
+	for _, r := range s.askAll(ctx, Request{Query: q}) {
+		st.Add(r.Answering(q))
+		for i, b := range st.Backups {
+			if b.State == objformat.Begun && b.ID() == r.Running.ID() {
+				st.Backups[i].Note = r.Running.Note
+			}
+		}
+	}
+	st.Restoring = max(st.Restoring, restoringPartitions(s.Tier.Image()))
+	return st
+}
+
+// restoreRuns reports whether any partition of the cluster is being restored.
+func (s *Service) restoreRuns(ctx context.Context) bool {
+	return s.Status(ctx, objformat.Query{}).Restoring > 0
+}
+
+// restoringPartitions counts the partitions of a restored cluster that take no records yet.
+func restoringPartitions(img *metadata.Image) int {
+	if img.PendingRecoveries == 0 {
+		return 0
+	}
+	n := 0
+	for _, ref := range img.Groups.All() {
+		if ref.Partition.Recovery.Stage == metadata.Restoring {
+			n++
+		}
+	}
+	return n
+}

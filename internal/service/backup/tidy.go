@@ -1,0 +1,147 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/storage/objstore"
+)
+
+// noteKey returns the key of the note that says when a topic was deleted.
+func noteKey(topic uuid.UUID) string { return objformat.DeletedTopics + topic.String() }
+
+// noteDeleted writes a topic's note. Its objects stay for DeleteDelay from now on.
+func (s *Service) noteDeleted(ctx context.Context, t objformat.Topic) error {
+	return objformat.Put(ctx, s.store, noteKey(t.ID), objformat.Deleted{Topic: t, At: s.clock.Now()})
+}
+
+// clearable reports whether the objects of a deleted topic may go.
+func clearable(note objformat.Deleted, now time.Time, deleteDelay time.Duration) bool {
+	return now.Sub(note.At) >= deleteDelay
+}
+
+// tidyPlan says what tidy does.
+type tidyPlan struct {
+	unnoted  []uuid.UUID // deleted topics that have objects and no note
+	noted    []uuid.UUID // deleted topics whose objects go once they are clearable
+	obsolete []string    // the keys of the objects that go at once
+}
+
+// decideTidy compares the sorted names in objformat.Topics and in objformat.DeletedTopics with the topics
+// that exist. It leaves foreign names alone.
+func decideTidy(folders, notes []string, exists func(topic uuid.UUID) bool) tidyPlan {
+	var plan tidyPlan
+	for _, folder := range folders {
+		id, err := uuid.Parse(strings.TrimSuffix(folder, "/"))
+		if err != nil {
+			continue
+		}
+		if _, noted := slices.BinarySearch(notes, id.String()); !noted && !exists(id) {
+			plan.unnoted = append(plan.unnoted, id)
+		}
+	}
+	for _, name := range notes {
+		id, err := uuid.Parse(name)
+		if err != nil {
+			continue
+		}
+		if exists(id) { // A restored cluster has the topic again.
+			plan.obsolete = append(plan.obsolete, objformat.DeletedTopics+name)
+		} else {
+			plan.noted = append(plan.noted, id)
+		}
+	}
+	return plan
+}
+
+// tidy deletes what deleted backups and topics have left. A failure with one of them does not keep
+// it from the others. It returns the first error.
+func (s *Service) tidy(ctx context.Context) error {
+	plan, err := s.planTidy(ctx)
+	if err != nil {
+		return err
+	}
+	if !s.TrustsClock() {
+		return nil
+	}
+	var errs []error
+	for _, id := range plan.unnoted {
+		errs = append(errs, s.noteUnknown(ctx, id))
+	}
+	for _, id := range plan.noted {
+		errs = append(errs, s.clearTopic(ctx, id))
+	}
+	for _, key := range plan.obsolete {
+		errs = append(errs, s.store.Delete(ctx, key))
+	}
+	return cmp.Or(errs...)
+}
+
+// planTidy lists the bucket for decideTidy. It reads the metadata afterwards, so that they know
+// every listed topic, and checks last that this cluster still owns the bucket.
+func (s *Service) planTidy(ctx context.Context) (tidyPlan, error) {
+	_, leftovers, backupsErr := objformat.ListBackups(ctx, s.store)
+	folders, foldersErr := objstore.Names(ctx, s.store, objformat.Topics)
+	notes, notesErr := objstore.Names(ctx, s.store, objformat.DeletedTopics)
+	img, readErr := s.Controller.Read(ctx)
+	state := s.Tier.Refresh(ctx)
+	if err := cmp.Or(backupsErr, foldersErr, notesErr, readErr, state.Err); err != nil {
+		return tidyPlan{}, err
+	}
+	plan := decideTidy(folders, notes, func(id uuid.UUID) bool { return img.TopicsByID.At(id) != nil })
+	plan.obsolete = append(leftovers, plan.obsolete...)
+	return plan, nil
+}
+
+// noteUnknown writes a note without a name for a deleted topic. It leaves the topic to saveImage
+// if the newest image has it, because that note has the name and the configs.
+func (s *Service) noteUnknown(ctx context.Context, id uuid.UUID) error {
+	newest, err := objformat.ManifestOf(ctx, s.store, objformat.Newest)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(newest.Topics, func(t objformat.Topic) bool { return t.ID == id }) {
+		return nil
+	}
+	// saveImage may have written the note since the listing.
+	_, err = s.store.Get(ctx, noteKey(id), 0, objstore.Whole)
+	if errors.Is(err, objstore.ErrMissing) {
+		return s.noteDeleted(ctx, objformat.Topic{ID: id})
+	}
+	return err
+}
+
+// clearTopic deletes the objects of a deleted topic that is clearable, except for those of backups.
+// A later call, which finds no objects, deletes the note.
+func (s *Service) clearTopic(ctx context.Context, id uuid.UUID) error {
+	note, err := objformat.Get[objformat.Deleted](ctx, s.store, noteKey(id))
+	if err != nil {
+		return err
+	}
+	if !clearable(note, s.clock.Now(), s.Tier.DeleteDelay) {
+		return nil
+	}
+	folder := objformat.Topics + id.String() + "/"
+	partitions, err := objstore.Names(ctx, s.store, folder)
+	if err != nil {
+		return err
+	}
+	if len(partitions) == 0 {
+		return s.store.Delete(ctx, noteKey(id))
+	}
+	empty := &objformat.List{Version: math.MaxInt64} // It names no object, and no object is newer.
+	for _, name := range partitions {
+		if _, err := s.Tier.Sweep(ctx, objformat.Folder(folder+name), empty); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,129 @@
+package link
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// adopt makes topics of this cluster mirrors of their own promoted copies at the source.
+func (c *command) adopt(ctx context.Context) error {
+	md, err := c.source.describe(ctx, nil)
+	if err != nil {
+		return err
+	}
+	theirs, err := c.source.mirrors(ctx)
+	if err != nil {
+		return err
+	}
+	originals := promotedAtSource(c.img, md, theirs)
+	here := c.s.survey(ctx, "", originals).Reports
+	return c.planAdoption(md, theirs, originals, here)
+}
+
+// promotedAtSource returns the topics of which the source has a promoted mirror, sorted by name.
+// theirs are the source's mirrors.
+func promotedAtSource(img *metadata.Image, md *sourceMetadata, theirs map[string]*metadata.Mirror) []*metadata.Topic {
+	var originals []*metadata.Topic
+	for _, name := range slices.Sorted(maps.Keys(theirs)) {
+		t := img.Topics.At(name)
+		if t == nil || md.topics[name] == nil {
+			continue
+		}
+		if m := theirs[name]; m.Topic == t.ID && m.Cluster == img.ClusterID && !m.ReadOnly() {
+			originals = append(originals, t)
+		}
+	}
+	return originals
+}
+
+// planAdoption decides about each topic of the command. It adopts all of them, or none.
+func (c *command) planAdoption(
+	md *sourceMetadata, theirs map[string]*metadata.Mirror, originals []*metadata.Topic, here reports,
+) error {
+	const orUnseen = "or the link's user may not describe that cluster"
+	next := c.change.Link
+	selects := next.Selects()
+	for _, t := range originals {
+		if c.All && selects(t.Name) {
+			c.Topics = append(c.Topics, t.Name)
+		}
+	}
+	if len(c.Topics) == 0 {
+		return errors.New("the source has no promoted mirror of a topic here, " + orUnseen)
+	}
+	var refusals []error
+	for _, name := range c.Topics {
+		t := c.img.Topics.At(name)
+		from := md.topics[name]
+		switch {
+		case from == nil:
+			return fmt.Errorf("the source has no topic %.250q", name)
+		case t == nil && selects(name):
+			// The topic was deleted here. The driver copies it anew once it does not count as promoted.
+			next.Promoted = slices.DeleteFunc(slices.Clone(next.Promoted), func(n string) bool { return n == name })
+		case belongsTo(t, c.Name) && t.Mirror.ReadOnly():
+			// The topic is a mirror of this link already.
+		case !slices.Contains(originals, t) || t.Mirror.ReadOnly():
+			return fmt.Errorf("the source's %s is no promoted mirror of a topic here, "+orUnseen, name)
+		default:
+			refusals = append(refusals, checkAdoptable(t, theirs[name], here))
+			c.change.Mirrors[t.ID] = c.adoptedMirror(t, from, theirs[name])
+		}
+		c.addResult(metadata.LinkedTopic{Name: name, Partitions: len(from.partitions)})
+	}
+	if err := errors.Join(refusals...); err != nil {
+		return fmt.Errorf("no topic was adopted: run adopt again after this\n%w", err)
+	}
+	return nil
+}
+
+// adoptedMirror returns the Mirror with which a topic begins to follow its promoted copy.
+func (c *command) adoptedMirror(t *metadata.Topic, from *sourceTopic, promoted *metadata.Mirror) *metadata.Mirror {
+	old := cmp.Or(t.Mirror, &metadata.Mirror{})
+	return &metadata.Mirror{
+		Link:       c.Name,
+		Cluster:    c.change.Link.Cluster,
+		Topic:      from.id,
+		Stage:      metadata.Copying,
+		Version:    old.Version + 1,
+		Round:      old.Round + 1,
+		Ends:       promoted.Ends,
+		Skip:       promoted.Skip,
+		PromotedAt: promoted.PromotedAt,
+	}
+}
+
+// checkAdoptable returns nil if a topic has exactly the records with which its copy was promoted.
+func checkAdoptable(t *metadata.Topic, promoted *metadata.Mirror, here reports) error {
+	const remedy = "delete the topic, which is then copied anew"
+	if t.OfRegistry() {
+		return fmt.Errorf("%s belongs to this cluster's schema registry: set its %s=false first",
+			t.Name, config.RegistryMark)
+	}
+	if promoted.Failed || len(promoted.Ends) != len(t.Partitions) {
+		return fmt.Errorf("the copy of %s had failed, or lacked partitions: save what you need, and %s", t.Name, remedy)
+	}
+	for i, end := range promoted.Ends {
+		r, known := here[t.Partitions[i].Group]
+		switch {
+		case !known:
+			return fmt.Errorf("%s-%d has no leader: try again", t.Name, i)
+		case r.Stable < r.End:
+			// This comes first, because the command that saves the records would stop at the transaction.
+			return fmt.Errorf("%s-%d has an open transaction: wait for its timeout", t.Name, i)
+		case r.End > end:
+			return fmt.Errorf("%s-%d has %d offsets that its copy lacks: save them with %s, "+
+				"look at the other partitions, and %s", t.Name, i, r.End-end, saveCommand(t.Name, int32(i), end), remedy)
+		case r.End < end:
+			return fmt.Errorf("%s-%d has lost records that its copy has: %s", t.Name, i, remedy)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,51 @@
+package link
+
+import (
+	"testing"
+
+	"github.com/google/uuid"
+
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+)
+
+func TestOnlyATopicWithTheRecordsOfItsCopyIsAdopted(t *testing.T) {
+	endsAt := func(stable, end int64) reports {
+		return reports{1: {End: 10, Stable: 10}, 2: {End: end, Stable: stable}}
+	}
+	promoted := metadata.Mirror{Ends: []int64{10, 20}}
+	for _, c := range []struct {
+		name     string
+		promoted metadata.Mirror
+		here     reports
+		refusal  string
+	}{
+		{"the same records", promoted, endsAt(20, 20), ""},
+		{"more records", promoted, endsAt(23, 23), "t-1 has 3 offsets that its copy lacks"},
+		{"fewer records", promoted, endsAt(19, 19), "t-1 has lost records"},
+		{"an open transaction", promoted, endsAt(20, 23), "t-1 has an open transaction"},
+		{"no leader", promoted, reports{}, "t-0 has no leader"},
+		{"the copy had failed", metadata.Mirror{Ends: promoted.Ends, Failed: true}, endsAt(20, 20), "had failed"},
+		{"the copy lacked a partition", metadata.Mirror{Ends: []int64{10}}, endsAt(20, 20), "lacked partitions"},
+	} {
+		checkError(t, c.name, checkAdoptable(topicWith("t", nil), &c.promoted, c.here), c.refusal)
+	}
+}
+
+func TestOnlyTheOriginalOfAPromotedMirrorCanBeAdopted(t *testing.T) {
+	md := &sourceMetadata{topics: map[string]*sourceTopic{"t": {id: sourceID}}}
+	for _, c := range []struct {
+		name   string
+		theirs metadata.Mirror
+		want   int
+	}{
+		{"promoted", metadata.Mirror{Cluster: "here", Topic: topicID, Stage: metadata.Promoted}, 1},
+		{"still a mirror", metadata.Mirror{Cluster: "here", Topic: topicID, Stage: metadata.Promoting}, 0},
+		{"of an earlier topic", metadata.Mirror{Cluster: "here", Topic: uuid.UUID{9}, Stage: metadata.Promoted}, 0},
+		{"of another cluster", metadata.Mirror{Cluster: "third", Topic: topicID, Stage: metadata.Promoted}, 0},
+	} {
+		got := promotedAtSource(imageOf(topicWith("t", nil)), md, map[string]*metadata.Mirror{"t": &c.theirs})
+		if len(got) != c.want {
+			t.Errorf("%s: %v can be adopted", c.name, namesOf(got))
+		}
+	}
+}

@@ -1,0 +1,235 @@
+package link
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/partition"
+)
+
+// Method is the call between nodes that carries a Request and its Response, in JSON.
+const Method uint16 = 0x1300
+
+// Request asks a node for one of the things that its fields describe. If it has none but Link and
+// Topics, it asks for the node's findings about the link, and for reports on the partitions of these
+// topics that the node leads.
+type Request struct {
+	Link   string
+	Topics []string `json:",omitempty"`
+	// Probe makes the node connect to the source.
+	Probe bool `json:",omitempty"`
+	// Offsets are committed with group.Copy. The keys are the groups' ids.
+	Offsets map[string][]group.Copied `json:",omitempty"`
+	// Gaps are given to group.Advance in the coordinator's partition with the index Shard.
+	Gaps  []group.Gap `json:",omitempty"`
+	Shard int32       `json:",omitempty"`
+	// Verify makes the leader of a partition compare it with its source.
+	Verify *metadata.LinkCommand `json:",omitempty"`
+}
+
+// Response answers a Request.
+type Response struct {
+	Error           string
+	Reports         reports
+	Problems, Notes []string
+	Obstacles       []metadata.Obstacle `json:",omitempty"`
+	Cluster         string              // the source's id, after a probe
+	Compared        metadata.Compared
+	Kept            groupsByTopic `json:",omitempty"` // see uncopied
+}
+
+// report is what a leader says about a partition. It has only committed facts, so the report of a
+// deposed leader is outdated at worst.
+type report struct {
+	metadata.Progress
+	Term           uint64
+	Round          int32
+	Active, Failed bool
+	// End and Stable are the log's end and last stable offset. Copied is where the source's records end.
+	End, Stable, Copied int64
+}
+
+// reports are by Raft group.
+type reports map[uint64]report
+
+// of returns the report on a mirror's partition, if there is one of the present round.
+func (r reports) of(t *metadata.Topic, index int32) (report, bool) {
+	if index < 0 || int(index) >= len(t.Partitions) {
+		return report{}, false
+	}
+	got := r[t.Partitions[index].Group]
+	return got, got.Round == t.Mirror.Round
+}
+
+// Handle answers a request on this node. The error is always nil: a failure is part of the response,
+// so that its text arrives unchanged.
+func (s *Service) Handle(ctx context.Context, req Request) (Response, error) {
+	var resp Response
+	var err error
+	switch {
+	case req.Probe:
+		resp.Cluster, err = s.probe(ctx, req.Link)
+	case req.Offsets != nil:
+		resp.Kept, err = s.commitOffsets(ctx, req.Offsets)
+	case req.Gaps != nil:
+		err = s.await(ctx, 1, func(_ int, done func(error)) { group.Advance(s.Groups, req.Shard, req.Gaps, done) })
+	case req.Verify != nil:
+		resp.Compared, err = s.compare(ctx, req.Verify)
+	default:
+		resp.Reports = s.report(req.Topics)
+		if r := s.running(req.Link); r != nil {
+			resp.Problems, resp.Notes = r.findings.list()
+			resp.Obstacles = r.findings.obstacles()
+		}
+	}
+	if err != nil {
+		resp.Error = err.Error()
+	}
+	return resp, nil
+}
+
+// probe connects to the source of a link, and returns its cluster id.
+func (s *Service) probe(ctx context.Context, link string) (string, error) {
+	from := s.newSource(link, "")
+	defer from.close()
+	if _, err := from.connect(ctx, ""); err != nil {
+		return "", err
+	}
+	return from.cluster, nil
+}
+
+// await begins n operations, waits for them, and returns the first error.
+func (s *Service) await(ctx context.Context, n int, begin func(i int, done func(error))) error {
+	ended := make(chan error, n)
+	for i := range n {
+		begin(i, func(err error) { ended <- err })
+	}
+	var first error
+	for range n {
+		result, err := clock.Recv(s.Clock, ctx, ended)
+		first = cmp.Or(first, err, result)
+	}
+	return first
+}
+
+// report describes the partitions of some topics that this node leads.
+func (s *Service) report(topics []string) reports {
+	img := s.Image()
+	led := s.ledMirrors()
+	out := reports{}
+	for _, name := range topics {
+		t := img.Topics.At(name)
+		if t == nil {
+			continue
+		}
+		for _, part := range t.Partitions {
+			p, ok := s.Partitions.Group(part.Group)
+			if !ok || p.Leading() == 0 {
+				continue
+			}
+			m := led[part.Group]
+			if m == nil {
+				m = &mirror{s: s, sourceEnd: -1}
+			}
+			out[part.Group] = reportOn(p, m)
+		}
+	}
+	return out
+}
+
+func reportOn(p *partition.Partition, m *mirror) report {
+	at := p.Mirror().Position()
+	r := report{
+		Progress: m.progress(&at),
+		Term:     at.Term,
+		Round:    at.Round,
+		Active:   at.Active,
+		Failed:   at.Failure != "",
+		End:      at.End,
+		Stable:   p.LastStable(),
+		Copied:   at.End,
+	}
+	if at.Closed != 0 {
+		r.Copied = at.Copied
+	}
+	return r
+}
+
+// call sends a request to a node, which may be this one. A response with an error may have results too.
+func (s *Service) call(ctx context.Context, node int32, req Request) (Response, error) {
+	ctx, cancel := clock.WithTimeout(ctx, s.Clock, s.Timeout+s.Tick)
+	defer cancel()
+	if node == -1 {
+		return Response{}, errors.New("a partition has no leader in this cluster")
+	}
+	resp, err := s.exchange(ctx, node, req)
+	if err != nil {
+		resp.Error = err.Error()
+	}
+	if resp.Error != "" {
+		return resp, fmt.Errorf("node %d: %s", node, resp.Error)
+	}
+	return resp, nil
+}
+
+func (s *Service) exchange(ctx context.Context, node int32, req Request) (Response, error) {
+	if node == s.Node {
+		return s.Handle(ctx, req)
+	}
+	body, err := json.Marshal(req)
+	if err != nil {
+		return Response{}, err
+	}
+	body, err = s.Call(ctx, node, Method, body)
+	if err != nil {
+		return Response{}, err
+	}
+	var resp Response
+	err = json.Unmarshal(body, &resp)
+	return resp, err
+}
+
+// callAll sends a request to all reachable nodes, and returns their responses with the first error.
+func (s *Service) callAll(ctx context.Context, req Request) ([]Response, error) {
+	nodes := slices.Sorted(slices.Values(s.Live()))
+	all := make([]Response, len(nodes))
+	errs := make([]error, len(nodes))
+	calls := clock.Group{Clock: s.Clock}
+	for i, node := range nodes {
+		calls.Go(func() { all[i], errs[i] = s.call(ctx, node, req) })
+	}
+	calls.Wait()
+	return all, cmp.Or(errs...)
+}
+
+// survey asks all nodes about a link and some topics, and joins their responses.
+func (s *Service) survey(ctx context.Context, link string, topics []*metadata.Topic) Response {
+	ctx, cancel := clock.WithTimeout(ctx, s.Clock, 3*s.Tick)
+	defer cancel()
+	// A slow or failing node shows as reports that are missing.
+	all, _ := s.callAll(ctx, Request{Link: link, Topics: namesOf(topics)})
+	return joinResponses(all)
+}
+
+// joinResponses joins findings and reports. Of two reports on a partition it keeps the later leader's.
+func joinResponses(all []Response) Response {
+	joined := Response{Reports: reports{}}
+	for _, resp := range all {
+		joined.Problems = append(joined.Problems, resp.Problems...)
+		joined.Notes = append(joined.Notes, resp.Notes...)
+		joined.Obstacles = append(joined.Obstacles, resp.Obstacles...)
+		for id, r := range resp.Reports {
+			if r.Term > joined.Reports[id].Term {
+				joined.Reports[id] = r
+			}
+		}
+	}
+	return joined
+}

@@ -1,0 +1,161 @@
+package link
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+)
+
+const (
+	// maxLinks bounds the links of a cluster.
+	maxLinks = 32
+	// maxRetries is how often a command begins again because another change of the metadata came first.
+	maxRetries = 5
+)
+
+// command is one attempt at an operator's command. It plans a change of the metadata from one image.
+type command struct {
+	metadata.LinkCommand
+	outcome
+	s      *Service
+	img    *metadata.Image
+	source *source
+	// change has the link's next version at first. The verb completes it.
+	change controller.LinkChange
+	result metadata.LinkResult
+}
+
+var verbs = map[string]func(*command, context.Context) error{
+	"create":  (*command).create,
+	"pause":   (*command).pause,
+	"resume":  (*command).resume,
+	"delete":  (*command).delete,
+	"promote": (*command).promote,
+	"adopt":   (*command).adopt,
+	"verify":  (*command).verify,
+}
+
+// Execute implements broker.Links. A promotion goes on after it has returned.
+func (s *Service) Execute(ctx context.Context, given metadata.LinkCommand) (metadata.LinkResult, error) {
+	var none metadata.LinkResult
+	if err := metadata.CheckLinkName(given.Name); err != nil {
+		return none, err
+	}
+	if verbs[given.Verb] == nil {
+		return none, fmt.Errorf("this release does not know the order %.40q", given.Verb)
+	}
+	ctx, cancel := clock.WithTimeout(ctx, s.Clock, 3*s.Timeout)
+	defer cancel()
+	for retries := 0; ; retries++ {
+		img, err := s.Controller.Read(ctx)
+		if err != nil {
+			return none, err
+		}
+		if img.Links[given.Name] == nil && given.Verb != "create" {
+			if given.Verb == "delete" && retries > 0 {
+				return none, nil // The change that came first has deleted it.
+			}
+			return none, fmt.Errorf("there is no link %s: chronik link status lists them", given.Name)
+		}
+		c := s.newCommand(img, given)
+		err = c.run(ctx)
+		if retries == maxRetries || !errors.Is(err, controller.ErrInvalidRequest) {
+			c.result.Notes = slices.Concat(c.problems, c.notes)
+			return c.result, err
+		}
+	}
+}
+
+func (s *Service) newCommand(img *metadata.Image, given metadata.LinkCommand) *command {
+	var next metadata.Link
+	if old := img.Links[given.Name]; old != nil {
+		next = *old
+	}
+	next.Version++
+	return &command{
+		LinkCommand: given,
+		s:           s,
+		img:         img,
+		source:      s.newSource(given.Name, next.Cluster),
+		change:      controller.LinkChange{Name: given.Name, Link: &next, Mirrors: map[uuid.UUID]*metadata.Mirror{}},
+	}
+}
+
+// run plans the change, and makes it unless the command is only checked.
+func (c *command) run(ctx context.Context) error {
+	err := verbs[c.Verb](c, ctx)
+	c.source.close()
+	if err != nil {
+		return err
+	}
+	if !c.Execute {
+		return nil
+	}
+	return controller.ChangeLink(ctx, c.s.Controller, c.change)
+}
+
+// addResult names a topic in the result.
+func (c *command) addResult(t metadata.LinkedTopic) {
+	c.result.Topics = append(c.result.Topics, t)
+}
+
+// mirrors returns the link's topics that are still read-only.
+func (c *command) mirrors() []*metadata.Topic {
+	return topicsOf(c.img, c.Name, metadata.Copying, metadata.Draining, metadata.Promoting)
+}
+
+// topic returns a topic that the link copies, or has copied.
+func (c *command) topic(name string) (*metadata.Topic, error) {
+	t := c.img.Topics.At(name)
+	if !belongsTo(t, c.Name) {
+		return nil, fmt.Errorf("%.250q is no mirror of link %s: chronik link status %[2]s lists them", name, c.Name)
+	}
+	return t, nil
+}
+
+// pause stops the copying, and gives up the planned promotions.
+func (c *command) pause(context.Context) error {
+	c.change.Link.Paused = true
+	for _, t := range topicsOf(c.img, c.Name, metadata.Draining) {
+		c.change.Mirrors[t.ID] = t.Mirror.Next(metadata.Copying, "its promotion was given up: the link was paused")
+	}
+	return nil
+}
+
+func (c *command) resume(context.Context) error {
+	c.change.Link.Paused = false
+	return nil
+}
+
+func (c *command) delete(context.Context) error {
+	if left := c.mirrors(); len(left) > 0 {
+		return fmt.Errorf("link %s still has the mirrors %v: promote them, or pause the link and delete them",
+			c.Name, shorten(namesOf(left)))
+	}
+	c.change.Link = nil
+	c.change.Delete = true
+	return nil
+}
+
+// verify has the leader of a partition compare a part of it with its source.
+func (c *command) verify(ctx context.Context) error {
+	t, err := c.topic(cmp.Or(c.Topics...))
+	if err != nil {
+		return err
+	}
+	if c.Execute || c.Partition < 0 || int(c.Partition) >= len(t.Partitions) {
+		return fmt.Errorf("verify takes a partition of %s, and executes nothing", t.Name)
+	}
+	node, _ := c.s.Leader(t.Partitions[c.Partition].Group)
+	resp, err := c.s.call(ctx, node, Request{Verify: &c.LinkCommand})
+	c.result.Compared = resp.Compared
+	return err
+}

@@ -1,0 +1,105 @@
+package link
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+)
+
+// create checks that every node reaches the source, and lists what would be copied. A link that
+// exists gets the new settings.
+func (c *command) create(ctx context.Context) error {
+	if err := c.checkSettings(); err != nil {
+		return err
+	}
+	md, err := c.source.describe(ctx, nil)
+	if err != nil {
+		return fmt.Errorf("node %d: %w", c.s.Node, err)
+	}
+	next := c.change.Link
+	next.LinkSettings = c.Settings
+	next.Cluster = c.source.cluster
+	if next.ACLs {
+		if _, err := c.source.acls(ctx, &c.outcome); err != nil {
+			return err
+		}
+	}
+	if err := c.listNewMirrors(ctx, md); err != nil {
+		return err
+	}
+	if c.Execute {
+		if err := c.s.Controller.RequireVersion(ctx, transport.LinkVersion); err != nil {
+			return err
+		}
+	}
+	return c.probeNodes(ctx)
+}
+
+// createsLink reports whether the link does not exist yet.
+func (c *command) createsLink() bool { return c.change.Link.Version == 1 }
+
+// checkSettings checks the new settings, and notes those that they replace.
+func (c *command) checkSettings() error {
+	if err := c.Settings.Check(); err != nil {
+		return err
+	}
+	if c.createsLink() && len(c.img.Links) >= maxLinks {
+		return fmt.Errorf("a cluster has at most %d links", maxLinks)
+	}
+	if old := c.change.Link.LinkSettings; !c.createsLink() && old != c.Settings {
+		c.note("link %s exists: these settings replace --topics %q --exclude %q --groups %q --acls=%t --rate %d, "+
+			"and its mirrors stay", c.Name, old.Topics, old.Exclude, old.Groups, old.ACLs, old.Rate)
+	}
+	return nil
+}
+
+// listNewMirrors puts the new mirrors into the result, with their sizes. The notes on the settings are
+// added even if the topics can't be listed.
+func (c *command) listNewMirrors(ctx context.Context, md *sourceMetadata) error {
+	topics, err := c.source.newTopics(ctx, c.change.Link, md, &c.outcome)
+	c.addSizes(ctx, topics, md)
+	if len(topics) == 0 && len(c.notes) == 0 && c.createsLink() {
+		c.note("the source shows this user no topic that matches %q", c.Settings.Topics)
+	}
+	if c.Settings.Groups == "" {
+		c.note("without --groups, no group's offsets are copied")
+	}
+	return err
+}
+
+// addSizes puts topics into the result, with the number of offsets that they have at the source.
+func (c *command) addSizes(ctx context.Context, topics []controller.NewTopic, md *sourceMetadata) {
+	var all []leader
+	for _, t := range topics {
+		all = append(all, md.topics[t.Name].partitions...)
+	}
+	var ends offsets
+	starts, err := c.source.offsets(ctx, logStart, all...)
+	if err == nil {
+		ends, err = c.source.offsets(ctx, highWatermark, all...)
+	}
+	c.problem("the sizes are not known", err)
+	for _, t := range topics {
+		listed := metadata.LinkedTopic{Name: t.Name, Partitions: int(t.Partitions)}
+		for _, p := range md.topics[t.Name].partitions {
+			listed.Offsets += max(ends[p.TopicPartition]-starts[p.TopicPartition], 0)
+		}
+		c.addResult(listed)
+	}
+}
+
+// probeNodes checks that all reachable nodes connect to the same source.
+func (c *command) probeNodes(ctx context.Context) error {
+	responses, err := c.s.callAll(ctx, Request{Link: c.Name, Probe: true})
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(responses, func(resp Response) bool { return resp.Cluster != c.change.Link.Cluster }) {
+		return fmt.Errorf("the nodes' files %s.properties lead to different clusters", c.Name)
+	}
+	return nil
+}

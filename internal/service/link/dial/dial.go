@@ -1,0 +1,249 @@
+// Package dial connects to the source of a link, as the properties file of a Kafka client says. It
+// sends only requests that read.
+package dial
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl"
+
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+)
+
+// versions has the oldest and newest version of each request that may be sent. Kafka has them all
+// from 3.1 on.
+var versions = map[kmsg.Key][2]int16{
+	kmsg.ApiVersions:      {0, 0},
+	kmsg.SASLHandshake:    {1, 1},
+	kmsg.SASLAuthenticate: {0, 2},
+	kmsg.Metadata:         {10, 12},
+	kmsg.Fetch:            {13, 16},
+	kmsg.ListOffsets:      {5, 7},
+	kmsg.ListGroups:       {4, 4},
+	kmsg.FindCoordinator:  {4, 4},
+	kmsg.OffsetFetch:      {8, 8},
+	kmsg.DescribeConfigs:  {1, 4},
+	kmsg.DescribeACLs:     {1, 3},
+	kmsg.DescribeCluster:  {0, 0},
+}
+
+const (
+	// maxAnswer is above the largest batch that Kafka takes by default, so that such a batch stops
+	// only its own partition.
+	maxAnswer = 128 << 20
+	// keptBuffer is the largest buffer that is used again.
+	keptBuffer = 12 << 20
+	// bootstrapWait is how long a bootstrap server may take while others are left to try.
+	bootstrapWait = 3 * time.Second
+)
+
+// Conn is a connection to a broker. One goroutine at a time may use it.
+type Conn struct {
+	conn    net.Conn
+	addr    string
+	format  *kmsg.RequestFormatter
+	offered map[int16][2]int16 // the broker's oldest and newest version of each request
+	asked   int32              // counts the requests, and so is the last correlation id
+	buf     []byte
+}
+
+// Open reads the file NAME.properties in dir, connects to a broker, and logs in. An empty address
+// stands for any bootstrap server. Errors show no secret.
+func Open(ctx context.Context, dir, name, addr string) (*Conn, error) {
+	if dir == "" {
+		return nil, fmt.Errorf("start each node with --links-dir, a directory that has %s.properties", name)
+	}
+	if err := metadata.CheckLinkName(name); err != nil {
+		return nil, err
+	}
+	s, err := read(filepath.Join(dir, name+".properties"))
+	if err != nil {
+		return nil, err
+	}
+	if addr != "" {
+		return s.open(ctx, addr)
+	}
+	return s.openAny(ctx)
+}
+
+// openAny tries the bootstrap servers in a random order. It gives up at once if a login is refused.
+func (s *settings) openAny(ctx context.Context) (*Conn, error) {
+	var failures []string
+	for i, at := range rand.Perm(len(s.servers)) {
+		limited, cancel := context.WithTimeout(ctx, bootstrapWait)
+		if i == len(s.servers)-1 {
+			limited = ctx
+		}
+		c, err := s.open(limited, s.servers[at])
+		cancel()
+		if err == nil || errors.Is(err, errLogin) {
+			return c, err
+		}
+		failures = append(failures, err.Error())
+	}
+	slices.Sort(failures)
+	return nil, errors.New(strings.Join(failures, "; "))
+}
+
+func (s *settings) open(ctx context.Context, addr string) (*Conn, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return nil, fmt.Errorf("the source can't be reached: %w", err)
+	}
+	c := &Conn{
+		conn:    conn,
+		addr:    addr,
+		format:  kmsg.NewRequestFormatter(kmsg.FormatterClientID(s.clientID)),
+		offered: map[int16][2]int16{kmsg.ApiVersions.Int16(): {}},
+	}
+	if err := c.begin(ctx, s); err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+// begin does the TLS handshake, agrees on versions, and logs in.
+func (c *Conn) begin(ctx context.Context, s *settings) error {
+	if s.tls != nil {
+		cfg := s.tls.Clone()
+		cfg.ServerName, _, _ = net.SplitHostPort(c.addr)
+		secure := tls.Client(c.conn, cfg)
+		if err := secure.HandshakeContext(ctx); err != nil {
+			return fmt.Errorf("TLS with %s: %w: check security.protocol and ssl.truststore.location", c.addr, err)
+		}
+		c.conn = secure
+	}
+	resp, err := c.Ask(ctx, kmsg.NewPtrApiVersionsRequest())
+	if err != nil {
+		return err
+	}
+	for _, k := range resp.(*kmsg.ApiVersionsResponse).ApiKeys {
+		c.offered[k.ApiKey] = [2]int16{k.MinVersion, k.MaxVersion}
+	}
+	if err := c.setVersion(kmsg.NewPtrFetchRequest()); err != nil {
+		return err
+	}
+	if s.login == nil {
+		return nil
+	}
+	return c.logIn(ctx, s.login)
+}
+
+var errLogin = errors.New("the source refuses the login")
+
+func (c *Conn) logIn(ctx context.Context, m sasl.Mechanism) error {
+	resp, err := c.Ask(ctx, &kmsg.SASLHandshakeRequest{Mechanism: m.Name()})
+	if err != nil {
+		return err
+	}
+	if r := resp.(*kmsg.SASLHandshakeResponse); r.ErrorCode != 0 {
+		return fmt.Errorf("%w by %s, and offers %q: check sasl.mechanism and security.protocol",
+			errLogin, m.Name(), r.SupportedMechanisms)
+	}
+	session, out, err := m.Authenticate(ctx, c.addr)
+	if err != nil {
+		return err
+	}
+	for done := false; !done; {
+		resp, err := c.Ask(ctx, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: out})
+		if err != nil {
+			return err
+		}
+		r := resp.(*kmsg.SASLAuthenticateResponse)
+		if r.ErrorCode != 0 {
+			return fmt.Errorf("%w: check the user and the password: %.200q", errLogin, *cmp.Or(r.ErrorMessage, new("")))
+		}
+		done, out, err = session.Challenge(bytes.Clone(r.SASLAuthBytes))
+		if err != nil {
+			return fmt.Errorf("%w: %w", errLogin, err)
+		}
+	}
+	return nil
+}
+
+// setVersion gives a request the newest version that both sides have.
+func (c *Conn) setVersion(req kmsg.Request) error {
+	ours, reads := versions[kmsg.Key(req.Key())]
+	if !reads {
+		return fmt.Errorf("a link sends no %s", kmsg.NameForKey(req.Key()))
+	}
+	theirs, ok := c.offered[req.Key()]
+	req.SetVersion(min(ours[1], theirs[1]))
+	if !ok || req.GetVersion() < max(ours[0], theirs[0]) {
+		return fmt.Errorf("%w: %s lacks version %d of %s, which Kafka has from 3.1 on",
+			errors.ErrUnsupported, c.addr, ours[0], kmsg.NameForKey(req.Key()))
+	}
+	return nil
+}
+
+// Ask implements link.Conn. The error matches errors.ErrUnsupported if the broker is too old.
+func (c *Conn) Ask(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	if err := c.setVersion(req); err != nil {
+		return nil, err
+	}
+	conn := c.conn
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	resp, err := c.exchange(req)
+	switch {
+	case err == nil:
+		return resp, nil
+	case ctx.Err() != nil:
+		return nil, fmt.Errorf("the source's broker %s does not answer: %w", c.addr, ctx.Err())
+	case strings.Contains(err.Error(), "tls: certificate required"): // The alert's type is private.
+		return nil, fmt.Errorf("the source's broker %s: %w: name a client certificate in ssl.keystore.location",
+			c.addr, err)
+	case c.asked <= 2: // A broker that expects TLS or a login just hangs up.
+		return nil, fmt.Errorf("the source's broker %s: %w: check the port and security.protocol", c.addr, err)
+	}
+	return nil, fmt.Errorf("the source's broker %s: %w", c.addr, err)
+}
+
+func (c *Conn) exchange(req kmsg.Request) (kmsg.Response, error) {
+	c.asked++
+	if _, err := c.conn.Write(c.format.AppendRequest(nil, req, c.asked)); err != nil {
+		return nil, err
+	}
+	var head [8]byte
+	if _, err := io.ReadFull(c.conn, head[:]); err != nil {
+		return nil, err
+	}
+	size := int(binary.BigEndian.Uint32(head[:])) - 4
+	if int32(binary.BigEndian.Uint32(head[4:])) != c.asked || size < 0 {
+		return nil, errors.New("its answer is not in Kafka's protocol")
+	}
+	if size > maxAnswer {
+		return nil, fmt.Errorf("its answer has %d bytes, and at most %d are taken", size, maxAnswer)
+	}
+	body := slices.Grow(c.buf[:0], size)[:size]
+	if cap(body) <= keptBuffer {
+		c.buf = body
+	}
+	if _, err := io.ReadFull(c.conn, body); err != nil {
+		return nil, err
+	}
+	resp := req.ResponseKind()
+	r := kbin.Reader{Src: body}
+	if resp.IsFlexible() {
+		kmsg.SkipTags(&r)
+	}
+	return resp, resp.ReadFrom(r.Src)
+}
+
+// Close closes the connection.
+func (c *Conn) Close() { c.conn.Close() }

@@ -1,0 +1,174 @@
+package link
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+)
+
+// driver does a link's work for the whole cluster, while this node is the controller.
+type driver struct {
+	*runningLink
+	source *source
+	// version is that of the link at the last step. Any change makes all duties due.
+	version int64
+	// topicsAt and offsetsAt are when topics and offsets are copied next.
+	topicsAt, offsetsAt time.Time
+	// failures counts the passes over offsets that have failed in a row.
+	failures int
+	// groups are the source's groups that had offsets, or were listed since their offsets were last
+	// read. They are remembered because a group whose coordinator is moving is in no broker's list. The
+	// value says whether the group has members.
+	groups map[string]bool
+	// drains are the planned promotions, by the ids of their topics.
+	drains map[uuid.UUID]*drain
+}
+
+// drive runs the link's driver until ctx ends.
+func (r *runningLink) drive(ctx context.Context) {
+	d := &driver{runningLink: r, source: r.newSource(r.name, r.cluster), groups: map[string]bool{}}
+	defer d.source.close()
+	pause := r.Tick
+	for r.sleep(ctx, r.wakeDriver, pause) {
+		pause = r.Tick
+		if !r.Controller.Leads() || r.link().Paused {
+			d.standBy()
+			continue
+		}
+		d.step(ctx)
+		if len(d.drains) > 0 {
+			pause = r.Tick / 4
+		}
+	}
+}
+
+// standBy forgets the driver's work, because the link is paused or another node is the controller.
+func (d *driver) standBy() {
+	d.source.close()
+	d.version = 0
+	d.drains = nil
+	d.findings.set(dutyTopics, outcome{})
+	d.findings.set(dutyOffsets, outcome{})
+	d.findings.set(dutyDraining, outcome{})
+}
+
+// step does the duties that are due.
+func (d *driver) step(ctx context.Context) {
+	version := d.link().Version
+	changed := d.version != version
+	d.version = version
+	if changed || !d.Clock.Now().Before(d.topicsAt) {
+		d.findings.set(dutyTopics, d.topicsPass(ctx))
+	}
+	if changed || !d.Clock.Now().Before(d.offsetsAt) {
+		d.findings.set(dutyOffsets, d.offsetsPass(ctx))
+	}
+	d.findings.set(dutyDraining, d.drain(ctx))
+}
+
+// topicsPass copies topics, configs and ACLs, and sets the time of the next pass.
+func (d *driver) topicsPass(ctx context.Context) outcome {
+	// Each pass connects anew, because a broker that is cut off from its cluster goes on answering.
+	d.source.close()
+	d.topicsAt = d.Clock.Now().Add(d.TopicsEvery)
+	var o outcome
+	if err := d.copyTopics(ctx, &o); err != nil {
+		o.problem("asking the source", err)
+		d.topicsAt = d.Clock.Now().Add(d.OffsetsEvery)
+	}
+	return o
+}
+
+// failuresToReport is how many passes over offsets must fail in a row before that is a problem. An
+// election on either side lets one or two fail.
+const failuresToReport = 3
+
+// offsetsPass copies the groups' offsets, watches the promoted topics, and sets the time of the next pass.
+func (d *driver) offsetsPass(ctx context.Context) outcome {
+	var o outcome
+	o.problem("copying groups' offsets", d.followOffsets(ctx, &o))
+	o.problem("watching the promoted topics at the source", d.watchPromoted(ctx, &o))
+	d.offsetsAt = d.Clock.Now().Add(d.OffsetsEvery)
+	if o.problems == nil {
+		d.failures = 0
+		return o
+	}
+	d.failures++
+	if d.failures < failuresToReport {
+		o.problems = nil
+		d.offsetsAt = d.Clock.Now().Add(d.Tick)
+	}
+	return o
+}
+
+// followOffsets copies the offsets of the mirrors in the stage Copying, and notes the groups that keep
+// their own.
+func (d *driver) followOffsets(ctx context.Context, o *outcome) error {
+	topics := topicsOf(d.Image(), d.name, metadata.Copying)
+	if len(topics) == 0 {
+		return nil
+	}
+	groups, err := d.copyOffsets(ctx, topics, false)
+	for _, t := range topics {
+		if kept := groups.kept.of(t.Name); len(kept) > 0 {
+			o.note("the groups %q have read %s here, so their offsets are not copied: "+
+				"if that was a test, stop it, and run chronik group delete here before you promote", kept, t.Name)
+		}
+	}
+	return err
+}
+
+// watchPromoted reports the promoted topics of which the source has more records.
+func (d *driver) watchPromoted(ctx context.Context, o *outcome) error {
+	topics := topicsOf(d.Image(), d.name, metadata.Promoted)
+	if len(topics) == 0 {
+		return nil
+	}
+	md, err := d.source.describe(ctx, namesOf(topics))
+	if err != nil {
+		return err
+	}
+	ends, missing := d.source.offsets(ctx, highWatermark, md.leaders(topics...)...)
+	theirs, err := d.source.mirrors(ctx)
+	if err != nil {
+		return err
+	}
+	for _, t := range topics {
+		o.problem(t.Name, checkLeftBehind(t, md.leaders(t), ends, theirs[t.Name]))
+	}
+	return missing
+}
+
+// checkLeftBehind returns an error if the source of a promoted topic has records that the topic lacks.
+// back is the Mirror of the source's topic, or nil.
+func checkLeftBehind(t *metadata.Topic, partitions []leader, ends offsets, back *metadata.Mirror) error {
+	if back != nil && back.Topic == t.ID && back.PromotedAt >= t.Mirror.PromotedAt {
+		// The source has adopted the topic since, so its later records are copies of ours.
+		return nil
+	}
+	var more int64
+	var first int32 // the first partition that has more
+	for _, p := range partitions {
+		if more == 0 {
+			first = p.Partition
+		}
+		more += max(ends[p.TopicPartition]-endAt(t.Mirror.Ends, p.Partition), 0)
+	}
+	if more == 0 {
+		return nil
+	}
+	return fmt.Errorf("the source has %d offsets beyond the promotion, which this cluster lacks: "+
+		"stop its producers, and save those records there, beginning with %s",
+		more, saveCommand(t.Name, first, endAt(t.Mirror.Ends, first)))
+}
+
+// saveCommand returns the command that prints a partition's committed records from an offset on,
+// with their keys, headers and times.
+func saveCommand(topic string, index int32, from int64) string {
+	return fmt.Sprintf("chronik consume %s --partition %d --from %d --until-end --isolation committed -o json",
+		topic, index, from)
+}

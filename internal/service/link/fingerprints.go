@@ -1,0 +1,126 @@
+package link
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// compareRecords is how many records of each side are held for a comparison.
+const compareRecords = 250_000
+
+// side is a range of a partition as consumers get it, at the source or here.
+type side struct {
+	records []fingerprint
+	end     int64
+}
+
+// fingerprint stands for a record.
+type fingerprint struct {
+	offset  int64
+	sum     uint64
+	aborted bool
+}
+
+type abortedTransaction = kmsg.FetchResponseTopicPartitionAbortedTransaction
+
+var (
+	sumSeed   = maphash.MakeSeed()
+	errEnough = errors.New("enough records")
+)
+
+// readSide reads the records from an offset on in an answer to a fetch of committed records. Such an
+// answer has the aborted records too, so it stands for both isolation levels.
+func readSide(batches []byte, aborted []abortedTransaction, from int64) (side, error) {
+	slices.SortFunc(aborted, func(a, b abortedTransaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
+	s := side{end: from}
+	aborting := map[int64]bool{} // the producers whose present transactions are aborted
+	err := record.Each(batches, func(_ record.Header, b []byte) error {
+		h, err := record.Check(b)
+		if err != nil {
+			return err
+		}
+		for len(aborted) > 0 && aborted[0].FirstOffset <= h.LastOffset() {
+			aborting[aborted[0].ProducerID] = true
+			aborted = aborted[1:]
+		}
+		s.end = h.LastOffset() + 1
+		if h.IsControl() {
+			delete(aborting, h.ProducerID)
+			return nil
+		}
+		return s.addRecords(batch{h, b}, from, h.IsTransactional() && aborting[h.ProducerID])
+	})
+	if errors.Is(err, record.ErrTruncated) || errors.Is(err, errEnough) {
+		return s, nil
+	}
+	return s, err
+}
+
+// addRecords adds the records of a batch from an offset on. It returns errEnough if the side is full.
+func (s *side) addRecords(b batch, from int64, aborted bool) error {
+	return record.Records(b.bytes, record.MaxInflated, func(r record.Record) error {
+		offset := b.BaseOffset + int64(r.OffsetDelta)
+		if len(s.records) == compareRecords {
+			s.end = offset
+			return errEnough
+		}
+		if offset >= from {
+			s.records = append(s.records, fingerprint{offset: offset, sum: sumOf(&r), aborted: aborted})
+		}
+		return nil
+	})
+}
+
+// sumOf returns a hash of a record's time, key, value and headers. It tells null from empty.
+func sumOf(r *record.Record) uint64 {
+	var h maphash.Hash
+	h.SetSeed(sumSeed)
+	maphash.WriteComparable(&h, r.Timestamp)
+	add := func(fields ...[]byte) {
+		for _, b := range fields {
+			maphash.WriteComparable(&h, len(b))
+			maphash.WriteComparable(&h, b == nil)
+			h.Write(b)
+		}
+	}
+	add(r.Key, r.Value)
+	for _, x := range r.Headers {
+		add(x.Key, x.Value)
+	}
+	return h.Sum64()
+}
+
+// matchRecords counts the records of both sides below c.Next, up to the first difference. If the topic
+// is compacted, a record that only one side has is no difference.
+func matchRecords(c *metadata.Compared, theirs, ours []fingerprint, compacted bool) {
+	// With a last entry at c.Next, neither list becomes empty in the loop.
+	theirs = append(theirs, fingerprint{offset: c.Next})
+	ours = append(ours, fingerprint{offset: c.Next})
+	for c.Difference == "" && min(theirs[0].offset, ours[0].offset) < c.Next {
+		a, b := theirs[0], ours[0]
+		switch {
+		case a == b:
+			c.Equal++
+			theirs = theirs[1:]
+			ours = ours[1:]
+		case a.offset == b.offset:
+			c.Difference = fmt.Sprintf("offset %d has different records, or is aborted on one side only", a.offset)
+		case !compacted:
+			c.Difference = fmt.Sprintf("only one side has a record at offset %d", min(a.offset, b.offset))
+		case a.offset < b.offset:
+			c.Compacted++
+			theirs = theirs[1:]
+		default:
+			c.Compacted++
+			ours = ours[1:]
+		}
+	}
+}

@@ -1,0 +1,97 @@
+package link
+
+import (
+	"errors"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/partition"
+)
+
+// setObstacle notes why the mirror does not advance. nil says that it does.
+func (m *mirror) setObstacle(why error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.obstacle = why
+}
+
+// sourceIsGone reports whether the source has last said that it has deleted the topic.
+func (m *mirror) sourceIsGone() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return errors.Is(m.obstacle, errGone)
+}
+
+// observeEnd notes an end that the source had at a time in ms or later. end is the mirror's.
+//
+// A mirror may never reach the end of a busy source. So it remembers one end as its goal, and once it
+// has reached that, it counts as synced at the time of the goal.
+func (m *mirror) observeEnd(sourceEnd, when, end int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.sourceEnd = sourceEnd
+	switch {
+	case end >= sourceEnd:
+		m.synced = when
+		m.goalAt = 0
+	case m.goalAt == 0 || end >= m.goal:
+		m.synced = max(m.synced, m.goalAt)
+		m.goal = sourceEnd
+		m.goalAt = when
+	}
+}
+
+// currentState returns a position's state together with what only this leader knows.
+func (m *mirror) currentState(at *partition.Position) partition.MirrorState {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	st := at.MirrorState
+	st.Synced = max(st.Synced, m.synced)
+	st.SourceEnd = max(st.SourceEnd, m.sourceEnd)
+	return st
+}
+
+// saveEvery is by how much the committed time of the last contact may be outdated. Each save wakes
+// an idle partition.
+const saveEvery = 5 * time.Minute
+
+// needsSaving reports whether the next leader would know too little about the lag.
+func (m *mirror) needsSaving(at *partition.Position) bool {
+	outdatedBy := config.Milliseconds(m.currentState(at).Synced - at.Synced)
+	if at.SourceEnd < 0 || outdatedBy > saveEvery {
+		return true
+	}
+	// With an old time, the next leader of a compacted mirror would take it for overtaken.
+	compaction := m.p.Tier().Config().Compaction
+	return compaction.Enabled && outdatedBy > max(compaction.DeleteRetention/4, m.s.OffsetsEvery)
+}
+
+// progress describes the mirror at a position. After a promotion it describes that moment.
+func (m *mirror) progress(at *partition.Position) metadata.Progress {
+	out := metadata.Progress{Missed: at.Missed, Failure: at.Failure}
+	if at.Closed != 0 {
+		out.Lag = max(at.SourceEnd-at.Copied, 0)
+		out.LagMs = max(at.Closed-at.Synced, 0)
+		out.Open = at.Aborted
+		return out
+	}
+	st := m.currentState(at)
+	out.Lag = max(st.SourceEnd-at.End, 0)
+	out.LagMs = max(m.s.Clock.Now().UnixMilli()-st.Synced, 0)
+	out.Open = len(at.Open)
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	switch {
+	case at.Failure != "":
+	case errors.Is(m.obstacle, errGone):
+		// This failure need not be stored, because no later topic has the deleted one's id.
+		out.Failure = m.obstacle.Error()
+	case m.obstacle != nil:
+		out.Waits = m.obstacle.Error()
+	case m.sourceEnd < 0:
+		out.Waits = "its leader has not heard from the source yet"
+	}
+	return out
+}

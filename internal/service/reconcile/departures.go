@@ -1,0 +1,290 @@
+package reconcile
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+)
+
+// A node deletes its replica of an existing partition only if the partition's Raft group says that
+// the replica is not a member. The metadata are not enough for that: they follow the Raft group,
+// and may be old or wrong. The node asks the leader, which first has a quorum confirm its
+// leadership, and then returns the members (MembersMethod).
+
+// MembersMethod is the number of the call with which a node asks the leader of a Raft group for its
+// members. The request is the id of the Raft group as a uvarint. The id of a fenced replica may
+// follow: the leader then does not make it a needed voter (multiraft.Replica.ConfirmWithout).
+//
+// The answer is 0 if the node does not lead, or if no quorum confirms it, and 2 if its damage keeps
+// it from answering. Otherwise it begins with 1, and has the replica id of each member and its node
+// plus 1 (0: unknown), as uvarints.
+const MembersMethod uint16 = 0x0304
+
+const (
+	// membersTimeout bounds one question for the members of a Raft group, and askAgainAfter is the
+	// time until the next.
+	membersTimeout = 2 * time.Second
+	askAgainAfter  = 500 * time.Millisecond
+	// maxQuestions is how many Raft groups are asked at a time.
+	maxQuestions = 64
+)
+
+var (
+	errNoAnswer      = errors.New("no leader of the partition can be asked, or it has no majority")
+	errLeaderDamaged = errors.New("the partition's leader has damaged records")
+)
+
+// questionTimeout bounds a question for the members. One that names a fenced replica waits for an
+// entry, which may queue behind many records or a slow disk.
+func questionTimeout(fenced uint64) time.Duration {
+	if fenced != 0 {
+		return replaceTimeout
+	}
+	return membersTimeout
+}
+
+// HandleMembers answers a call of MembersMethod.
+func (r *Reconciler) HandleMembers(ctx context.Context, body []byte) ([]byte, error) {
+	id, n := binary.Uvarint(body)
+	if n <= 0 {
+		return nil, errors.New("a question for a Raft group's members that does not decode")
+	}
+	fenced, _ := binary.Uvarint(body[n:])
+	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, questionTimeout(fenced))
+	defer cancel()
+	members, err := r.cfg.confirmedMembers(ctx, id, fenced)
+	if errors.Is(err, errLeaderDamaged) {
+		return []byte{2}, nil
+	}
+	if err != nil {
+		return []byte{0}, nil
+	}
+	answer := []byte{1}
+	for _, m := range members {
+		answer = binary.AppendUvarint(answer, m.Replica)
+		answer = binary.AppendUvarint(answer, uint64(m.Node+1))
+	}
+	return answer, nil
+}
+
+// confirmedMembers returns the members of a Raft group that this node leads, once a quorum has
+// confirmed that it does. It refuses while the replica here is damaged: the replica that is to be
+// deleted may have the only sound copy of some records.
+func (c *Config) confirmedMembers(ctx context.Context, raftGroup, fenced uint64) ([]multiraft.Member, error) {
+	r, ok := c.RaftGroup(raftGroup)
+	if !ok {
+		return nil, errNoAnswer
+	}
+	confirmed := make(chan error, 1)
+	if fenced != 0 {
+		r.ConfirmWithout(fenced, func(err error) { confirmed <- err })
+		if err, late := clock.Recv(c.Clock, ctx, confirmed); late != nil || err != nil {
+			return nil, errors.Join(errNoAnswer, err, late)
+		}
+	}
+	r.ReadIndex(func(err error) { confirmed <- err })
+	if err, late := clock.Recv(c.Clock, ctx, confirmed); late != nil || err != nil {
+		return nil, errors.Join(errNoAnswer, err, late)
+	}
+	type answer struct {
+		members []multiraft.Member
+		err     error
+	}
+	got := make(chan answer, 1)
+	r.Configuration(func(conf multiraft.Configuration, err error) {
+		a := answer{err: err}
+		if self, _ := progressOf(conf, conf.Self); self.Damaged {
+			a.err = errLeaderDamaged
+		}
+		for _, p := range conf.Progress {
+			a.members = append(a.members, p.Member)
+		}
+		got <- a
+	})
+	a, late := clock.Recv(c.Clock, ctx, got)
+	return a.members, errors.Join(a.err, late)
+}
+
+// askMembers asks the leader of a Raft group for its members. known is false if the leader's
+// release can't tell them. A leader with damaged records refuses. fenced is 0, or a replica that
+// the leader must do without from now on.
+func (c *Config) askMembers(ctx context.Context, raftGroup, fenced uint64) (members []multiraft.Member, known bool, err error) {
+	ctx, cancel := clock.WithTimeout(ctx, c.Clock, questionTimeout(fenced))
+	defer cancel()
+	leader := c.Leader(raftGroup)
+	switch {
+	case leader == c.Node:
+		members, err = c.confirmedMembers(ctx, raftGroup, fenced)
+		return members, true, err
+	case leader < 0 || c.Peers.PeerVersion(leader) == 0:
+		return nil, true, errNoAnswer
+	case c.Peers.PeerVersion(leader) < transport.MembersVersion:
+		return nil, false, nil
+	}
+	b, err := c.Peers.Call(ctx, leader, MembersMethod, binary.AppendUvarint(binary.AppendUvarint(nil, raftGroup), fenced))
+	switch {
+	case err != nil:
+		return nil, true, err
+	case len(b) > 0 && b[0] == 2:
+		return nil, true, errLeaderDamaged
+	case len(b) == 0 || b[0] != 1:
+		return nil, true, errNoAnswer
+	}
+	for b = b[1:]; len(b) > 0; {
+		id, n := binary.Uvarint(b)
+		node, m := binary.Uvarint(b[max(n, 0):])
+		if n <= 0 || m <= 0 {
+			return nil, true, fmt.Errorf("node %d's answer for the members of group %d does not decode", leader, raftGroup)
+		}
+		members, b = append(members, multiraft.Member{Replica: id, Node: int32(node) - 1}), b[n+m:]
+	}
+	return members, true, nil
+}
+
+// leftover is a replica on this node that the metadata do not give to it any more.
+type leftover struct {
+	raftGroup uint64
+	// replica is its id. 0: it is not open, and the node only knows its log.
+	replica, log uint64
+	// damaged says that the replica is fenced, and that others take its place: it may still be a
+	// member.
+	damaged bool
+}
+
+// departures asks the Raft groups of leftovers whether these may be deleted.
+type departures struct {
+	cfg     *Config
+	answers func() // is called when mayGo begins to return true for a leftover; must not block
+	wake    chan struct{}
+
+	mu    sync.Mutex
+	asked map[leftover]bool // true: it may be deleted
+	// warned are those of asked that were logged as kept for their leader's damage.
+	warned []leftover
+}
+
+// mayGo reports whether a leftover may be deleted. If this is not known yet, step asks the Raft
+// group in the background. The answer for a log stays until keepLogs forgets it.
+func (d *departures) mayGo(x leftover) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	may, asked := d.asked[x]
+	switch {
+	case may && x.replica != 0:
+		delete(d.asked, x)
+	case !asked:
+		d.asked[x] = false
+		wake(d.wake)
+	}
+	return may
+}
+
+// keepLogs forgets the questions and answers for all logs but these.
+func (d *departures) keepLogs(logs map[leftover]bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	maps.DeleteFunc(d.asked, func(x leftover, _ bool) bool { return x.replica == 0 && !logs[x] })
+}
+
+func (d *departures) run(ctx context.Context) {
+	for {
+		if !d.step(ctx) {
+			if _, err := clock.Recv(d.cfg.Clock, ctx, d.wake); err != nil {
+				return
+			}
+		} else if clock.Sleep(ctx, d.cfg.Clock, askAgainAfter) != nil {
+			return
+		}
+	}
+}
+
+// step asks once about each leftover, and reports whether it must ask about some of them again.
+func (d *departures) step(ctx context.Context) (again bool) {
+	var open []leftover
+	d.mu.Lock()
+	img := d.cfg.Metadata.Image() // under the lock, so that no question comes from a later image
+	for x, may := range d.asked {
+		if _, exists := img.Groups.Get(x.raftGroup); !exists {
+			delete(d.asked, x) // deleted with its topic
+		} else if !may {
+			open = append(open, x)
+		}
+	}
+	d.warned = slices.DeleteFunc(d.warned, func(x leftover) bool { _, asked := d.asked[x]; return !asked })
+	d.mu.Unlock()
+	slices.SortFunc(open, func(a, b leftover) int {
+		return slices.Compare([]uint64{a.raftGroup, a.replica, a.log}, []uint64{b.raftGroup, b.replica, b.log})
+	})
+	gone := 0
+	for all := range slices.Chunk(open, maxQuestions) {
+		tasks := clock.Group{Clock: d.cfg.Clock}
+		for _, x := range all {
+			tasks.Go(func() {
+				if d.isNoMember(ctx, x) {
+					d.mu.Lock()
+					if _, asked := d.asked[x]; asked {
+						d.asked[x] = true
+					}
+					gone++
+					d.mu.Unlock()
+				}
+			})
+		}
+		tasks.Wait()
+	}
+	if gone > 0 {
+		d.answers()
+	}
+	return gone < len(open)
+}
+
+func (d *departures) isNoMember(ctx context.Context, x leftover) bool {
+	members, known, err := d.cfg.askMembers(ctx, x.raftGroup, 0)
+	if errors.Is(err, errLeaderDamaged) {
+		d.warnOnce(x, err)
+		return false
+	}
+	if err != nil {
+		d.cfg.Logger.Debug("a replica that the metadata do not name any more is kept", "group", x.raftGroup, "replica", x.replica, "reason", err)
+		return false
+	}
+	if !known || x.damaged {
+		return true // the leader has a quorum without the damaged replica
+	}
+	ref := d.cfg.Metadata.Image().Groups.At(x.raftGroup)
+	stays := slices.ContainsFunc(members, func(m multiraft.Member) bool {
+		if x.replica != 0 {
+			return m.Replica == x.replica
+		}
+		return m.Node < 0 || m.Node == d.cfg.Node && !d.isHeld(ref.Partition, m.Replica)
+	})
+	if stays {
+		d.cfg.Logger.Warn("a replica is kept that the metadata do not name: its partition's Raft group still counts it as a member", "group", x.raftGroup, "replica", x.replica)
+	}
+	return !stays
+}
+
+func (d *departures) warnOnce(x leftover, reason error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !slices.Contains(d.warned, x) {
+		d.warned = append(d.warned, x)
+		d.cfg.Logger.Warn("a removed replica is kept: its records may be needed", "group", x.raftGroup, "reason", reason)
+	}
+}
+
+// isHeld says whether the metadata give a replica to this node, or gave it before it was damaged.
+func (d *departures) isHeld(p *metadata.Partition, replica uint64) bool {
+	held, ok := p.Held(d.cfg.Node, d.cfg.Dir)
+	return ok && held.ID == replica || p != nil && p.Lost(replica)
+}

@@ -1,0 +1,198 @@
+package reconcile
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/storage/wal"
+)
+
+// Place is a node's place in the metadata's Raft group.
+type Place struct {
+	Replica uint64
+	Members []multiraft.Member
+	// Campaign is set for the first voter of a new cluster, which stands for election at once.
+	Campaign bool
+	// Checkpoint is the metadata that the node has on disk, or begins with.
+	Checkpoint wal.Checkpoint
+}
+
+// FindPlace returns a node's place, and creates the metadata's log if the node has none:
+//   - A founder derives its place and the first metadata from the set of founders. All founders
+//     derive the same.
+//   - A node that has joined before finds its place in its own copy of the metadata, so that it can
+//     restart while other nodes are down.
+//   - Any other node begins without metadata, and asks the cluster for a place with register.
+func FindPlace(ctx context.Context, id bootstrap.Identity, log *wal.Log, register func(context.Context) (controller.Registered, error)) (Place, error) {
+	if id.Founding() {
+		g, err := bootstrap.Derive(id.Founders, id.Node)
+		if err != nil {
+			return Place{}, err
+		}
+		first := len(g.Members) > 0 && g.Members[0].Replica == g.Self
+		return openMetadataLog(log, Place{Replica: g.Self, Members: g.Members, Campaign: first}, g.Checkpoint)
+	}
+	if p, ok := placeOnDisk(id, log.Group(metadata.MetadataGroup)); ok {
+		return p, nil
+	}
+	r, err := register(ctx)
+	if err != nil {
+		return Place{}, err
+	}
+	p := Place{Replica: r.Node.MetadataReplica}
+	for _, n := range r.Members {
+		p.Members = append(p.Members, multiraft.Member{Replica: n.MetadataReplica, Node: n.ID})
+	}
+	return openMetadataLog(log, p, wal.Checkpoint{})
+}
+
+// openMetadataLog completes p with the checkpoint in the metadata's log. It creates the log with
+// the checkpoint initial if there is none.
+func openMetadataLog(log *wal.Log, p Place, initial wal.Checkpoint) (_ Place, err error) {
+	g := log.Group(metadata.MetadataGroup)
+	if g == nil {
+		if g, err = log.Create(metadata.MetadataGroup, initial, nil); err != nil {
+			return Place{}, err
+		}
+	}
+	if d := g.Damage(); d != nil {
+		return Place{}, damagedMetadata(d)
+	}
+	p.Checkpoint = g.Checkpoint()
+	return p, nil
+}
+
+// placeOnDisk finds the node's place in the metadata that is on its own disk.
+func placeOnDisk(id bootstrap.Identity, log *wal.Group) (Place, bool) {
+	if log == nil || log.Damage() != nil {
+		return Place{}, false
+	}
+	cp := log.Checkpoint()
+	img, err := controller.DecodeImage(cp.State)
+	if err != nil {
+		return Place{}, false // there is none yet, or controller.NewStateMachine refuses it with a better error
+	}
+	self := img.Nodes[id.Node]
+	if self == nil || self.Dir != id.Dir || self.MetadataReplica == 0 {
+		return Place{}, false
+	}
+	return Place{Replica: self.MetadataReplica, Members: metadataMembers(img), Checkpoint: cp}, true
+}
+
+const (
+	// registerTimeout bounds one attempt to register, and registerInterval is the time between two.
+	registerTimeout  = 10 * time.Second
+	registerInterval = 200 * time.Millisecond
+	// claimInterval takes its place while the node's old data directory can't be retired.
+	claimInterval = time.Second
+	// registerPatience is the time after which the log names the remedies.
+	registerPatience = 25 * time.Second
+)
+
+// Register repeats attempt, which registers this node with the cluster, until it succeeds, the
+// cluster refuses the node's identity, or ctx ends.
+func Register(ctx context.Context, clk clock.Clock, logger *slog.Logger, attempt func(context.Context) error) error {
+	for warnAt := clk.Now().Add(registerPatience); ; {
+		limited, cancel := clock.WithTimeout(ctx, clk, registerTimeout)
+		err := attempt(limited)
+		cancel()
+		if err == nil || errors.Is(err, controller.ErrNodeIdentity) || ctx.Err() != nil {
+			return err
+		}
+		pause := claimInterval // attempt says why the node waits
+		if !errors.Is(err, controller.ErrNodeInUse) {
+			pause = registerInterval
+			logger.Info("registering with the cluster has failed; it is tried again", "error", err)
+			if clk.Now().After(warnAt) {
+				warnAt = clk.Now().Add(10 * registerPatience)
+				logger.Warn("this node serves no clients until it reaches a majority of its cluster: start the other nodes, and check the network. " +
+					"If most disks are lost for good, see chronik recover --help")
+			}
+		}
+		if err := clock.Sleep(ctx, clk, pause); err != nil {
+			return err
+		}
+	}
+}
+
+// followInterval is how long a node's image may stand still until the node asks for a later one.
+const followInterval = 5 * time.Second
+
+// connectToCallers connects to callers that img lacks and that have later metadata, and reports
+// whether there are any. They have joined while this node was away. All nodes of img may be gone,
+// and the callers may need this node's vote.
+func (r *Reconciler) connectToCallers(img *metadata.Image) (some bool) {
+	cfg := &r.cfg
+	if cfg.Callers == nil {
+		return false
+	}
+	for _, p := range cfg.Callers() {
+		if img.Nodes[p.ID] != nil || cfg.ImageIndex(p.ID) <= img.Index {
+			continue
+		}
+		some = true
+		if slices.Contains(cfg.Peers.Peers(), p.ID) {
+			continue
+		}
+		if err := cfg.Peers.AddPeer(p.ID, p.Addr); err != nil {
+			cfg.Logger.Warn("a node can't be reached by the address that it has announced", "node", p.ID, "addr", p.Addr, "error", err)
+		}
+	}
+	return some
+}
+
+// correctRegistration registers this node again if the image has other addresses for it. A
+// registration that an earlier process of the node has sent may arrive after that of this one.
+func (r *Reconciler) correctRegistration(ctx context.Context) {
+	cfg := &r.cfg
+	self, have := r.self.Load(), cfg.Metadata.Image().Nodes[cfg.Node]
+	if self == nil || have == nil || have.Dir != self.Dir {
+		return
+	}
+	want := *self
+	want.MetadataReplica, want.Voter = have.MetadataReplica, have.Voter
+	want.Version = have.Version // A leader of an earlier release does not store it.
+	if have.Equal(&want) {
+		return
+	}
+	ctx, cancel := clock.WithTimeout(ctx, cfg.Clock, registerTimeout)
+	defer cancel()
+	if err := cfg.Controller.RegisterNode(ctx, want); err != nil {
+		cfg.Logger.Warn("the cluster has other addresses for this node, which can't register again yet", "error", err)
+		return
+	}
+	cfg.Logger.Warn("the cluster had other addresses for this node, which has registered again")
+}
+
+// followMetadata reads the present metadata whenever the node's image has stood still, until ctx
+// ends. The answers name the cluster's nodes (Learned). A node that was cut off needs them: it
+// drops the messages of a leader that has joined meanwhile, and it gets no messages at all if it
+// was removed. A node that is still registering asks only if another node has a later image.
+func (r *Reconciler) followMetadata(ctx context.Context) {
+	cfg := &r.cfg
+	for {
+		img := cfg.Metadata.Image()
+		ahead := func(n *metadata.Node) bool { return cfg.ImageIndex(n.ID) > img.Index }
+		behind := r.connectToCallers(img) || slices.ContainsFunc(nodesOf(img), ahead)
+		if clock.Sleep(ctx, cfg.Clock, followInterval) != nil {
+			return
+		}
+		r.correctRegistration(ctx)
+		if !behind && !r.replicas.registered.Load() || cfg.Metadata.Image().Index > img.Index {
+			continue
+		}
+		limited, cancel := clock.WithTimeout(ctx, cfg.Clock, registerTimeout)
+		if _, err := cfg.Controller.Read(limited); err != nil {
+			cfg.Logger.Debug("this node can't confirm that its metadata are current", "error", err)
+		}
+		cancel()
+	}
+}

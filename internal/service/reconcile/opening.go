@@ -1,0 +1,95 @@
+package reconcile
+
+import (
+	"context"
+	"errors"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+)
+
+// opening is a replica that is about to be opened.
+type opening struct {
+	topic   *metadata.Topic
+	part    *metadata.Partition
+	replica metadata.Replica
+	hasRun  bool // it has a log
+	err     error
+}
+
+// hasRoom reports whether the node has memory for another replica. Replicas of internal topics do
+// not count: they open beyond the limit, and would take the place of one that is closed for a
+// moment, because it is replaced or lacks disk space.
+func (l *localReplicas) hasRoom() bool { return len(l.places) < l.cfg.MostReplicas }
+
+// openSoon has a replica opened together with others, at the latest by the next openDue. After a
+// crash each replica that has got records syncs several files while it opens, and file systems make
+// concurrent syncs durable with one write of their journal.
+func (l *localReplicas) openSoon(o opening) {
+	if !o.topic.Internal && !l.places[o.part.Group] {
+		if !l.hasRoom() {
+			l.recordOpen(o.replica.ID, errMemory)
+			return
+		}
+		l.places[o.part.Group] = true
+	}
+	l.due = append(l.due, o)
+	if len(l.due) >= l.cfg.OpenAtOnce || !l.hasRoom() {
+		l.openDue()
+	}
+}
+
+// openRest opens new replicas, and returns false if the node is stopping. They come last, so that
+// they do not take the memory of others that have run. A node may get them in place of replicas
+// that are moving away, and these may have to be open to leave.
+func (l *localReplicas) openRest(ctx context.Context) bool {
+	rest := l.rest
+	l.rest = nil
+	for _, o := range rest {
+		if ctx.Err() != nil {
+			return false
+		}
+		l.openSoon(o)
+	}
+	l.openDue()
+	return true
+}
+
+// openDue opens the replicas that openSoon has collected, and waits for all of them.
+func (l *localReplicas) openDue() {
+	if len(l.due) == 0 {
+		return
+	}
+	due := l.due
+	l.due = nil
+	open := func(o *opening) { o.err = l.cfg.Partitions.Open(o.topic, o.part, o.replica) }
+	others := clock.Group{Clock: l.cfg.Clock}
+	for i := 1; i < len(due); i++ {
+		others.Go(func() { open(&due[i]) })
+	}
+	open(&due[0])
+	others.Wait()
+	for _, o := range due {
+		l.opened(o)
+	}
+}
+
+// opened remembers why a replica was not opened. One that has run keeps its place for the next
+// attempt, because its partition may have no leader without it.
+func (l *localReplicas) opened(o opening) {
+	if o.err != nil && !o.hasRun {
+		delete(l.places, o.part.Group)
+	}
+	logger := l.cfg.Logger.With("topic", o.topic.Name, "partition", o.part.Index, "group", o.part.Group)
+	before := l.recordOpen(o.replica.ID, o.err)
+	switch {
+	case errors.Is(before, errMemory) && o.err == nil: // tellClosed counts them
+	case o.err != nil && (before == nil || errors.Is(before, errMemory)):
+		logger.Error("a partition does not open; its other replicas go on without this one", "error", o.err)
+	case o.err == nil && before != nil:
+		logger.Info("a partition was opened that could not be opened before", "reason", before)
+	}
+	if beyondRepair(o.err) {
+		l.replace(o.part.Group, o.replica.ID)
+	}
+}

@@ -1,0 +1,271 @@
+package reconcile
+
+import (
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+)
+
+// The members of a Raft group are changed one step at a time. Each step is one entry of the Raft
+// group's log. The state of a change depends only on the group's configuration and on the goal. So
+// a new leader continues where the last one stopped, and a changed goal needs no code of its own.
+// The states are the same for a reassigned partition, a replaced replica, a change that is turned
+// back, and a vote on the metadata that moves to another node. docs/internals/raft.md has a diagram
+// of them.
+
+// changeState is how far a change of members has come.
+type changeState uint8
+
+const (
+	// stateAsked: the voters are not those asked for, and none of the new ones is a member yet.
+	stateAsked changeState = iota
+	// stateFilling: some of the new replicas are learners. They cost the Raft group nothing while
+	// they catch up, and nothing has been given up: if one never catches up, the old replicas stay
+	// as they were.
+	stateFilling
+	// stateJoint: a decision needs a majority of the old voters and one of the new (Raft, section
+	// 6).
+	stateJoint
+	// stateSettling: the voters are those asked for. Learners that are not asked for leave, and
+	// missing ones join. A voter of the metadata that has given its vote away is one of these: its
+	// node still has to follow the metadata.
+	stateSettling
+	// stateAgreed: the members are those asked for. For a partition the controller is told so, and
+	// ends the change.
+	stateAgreed
+)
+
+// stateOf returns the state of a change from a Raft group's configuration to goal.
+func stateOf(c multiraft.Configuration, goal memberGoal) changeState {
+	isLearner := func(id uint64) bool { return slices.Contains(c.Learners, id) }
+	switch {
+	case len(c.Outgoing) > 0:
+		return stateJoint
+	case !sameIDs(c.Voters, goal.Voters) && slices.ContainsFunc(goal.Voters, isLearner):
+		return stateFilling
+	case !sameIDs(c.Voters, goal.Voters):
+		return stateAsked
+	case !sameIDs(c.Learners, goal.Learners):
+		return stateSettling
+	}
+	return stateAgreed
+}
+
+func sameIDs(a, b []uint64) bool {
+	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+}
+
+// memberGoal is the configuration that a Raft group is to have.
+type memberGoal struct {
+	// Voters are to vote, and no other replica. Without any, nothing is to be changed.
+	Voters []uint64
+	// Learners are to be members without a vote.
+	Learners []uint64
+	// MayAddLearner says whether a Raft group without learners may get one at this moment. It
+	// bounds how many groups catch up at a time, because that takes bandwidth. The others of the
+	// group follow without asking: if each had to, groups that have got one could wait for each
+	// other for ever. Nil allows it always.
+	MayAddLearner func() bool
+	// SkipsAbsent says that the change does not wait for a new voter that can't be reached, if the
+	// other future voters are more than a majority. One absent node would otherwise keep all other
+	// votes from moving. A partition must wait, because its old replicas are deleted afterwards.
+	SkipsAbsent bool
+	// Offers says how often this leader has offered each replica the leadership. A replica can fail
+	// to take it without any other sign: Raft does not campaign before it has applied the
+	// configuration.
+	Offers map[uint64]int
+}
+
+type stepKind uint8
+
+const (
+	stepWait     stepKind = iota // a replica has to catch up, or to become reachable
+	stepPropose                  // Change is to be proposed
+	stepTransfer                 // the leadership is to be handed to Replica
+	stepDone                     // the Raft group has the members that it is to have
+)
+
+// memberStep is the next step of a change.
+type memberStep struct {
+	Kind    stepKind
+	Change  raftpb.ConfChangeV2
+	Replica uint64
+	// Why describes the action or the wait, for logs.
+	Why string
+}
+
+// nextStep returns the next step from a Raft group's configuration, as its leader sees it, to goal.
+// caughtUp is the index that replicas must have reached to become voters: the commit index of a
+// moment ago. nextStep is a pure function.
+func nextStep(c multiraft.Configuration, goal memberGoal, caughtUp uint64) memberStep {
+	voters := slices.Sorted(slices.Values(goal.Voters))
+	if len(voters) == 0 {
+		return memberStep{Kind: stepDone}
+	}
+	switch stateOf(c, goal) {
+	case stateJoint:
+		return leaveJoint(c, goal, caughtUp)
+	case stateSettling:
+		return settleLearners(c, goal)
+	case stateAgreed:
+		return memberStep{Kind: stepDone}
+	}
+	if step := addLearner(c, goal); step.Kind != stepDone {
+		return step // the change of voters may wait for long, and this node gets no entries until then
+	}
+	return enterJoint(c, goal, voters, caughtUp)
+}
+
+// leaveJoint leaves a joint configuration. If the change that entered it was cancelled meanwhile,
+// it is completed first: Raft has no other way out of a joint configuration.
+func leaveJoint(c multiraft.Configuration, goal memberGoal, caughtUp uint64) memberStep {
+	if c.Presumed {
+		return awaitAnswers
+	}
+	stays := slices.Contains(c.Voters, c.Self) // this leader votes after the joint configuration, too
+	to, found := successor(c, goal)
+	if !stays && !found {
+		return memberStep{Kind: stepWait, Why: "nobody who stays can lead"}
+	}
+	// Damage may have been unknown when the configuration was entered. Raft marks all followers as
+	// inactive once every election timeout, so one that leaves is present too if it has everything.
+	// One that stays must be active, because an absent replica reports no damage.
+	present := func(p multiraft.Progress) bool {
+		return p.Active || p.Match >= caughtUp && !slices.Contains(c.Voters, p.Replica)
+	}
+	if dropsLastSound(c, c.Voters, present) {
+		return awaitRepair
+	}
+	// An unfit replica takes the leadership only from a leader that Raft is about to remove.
+	willing := found && !to.Unfit && goal.Offers[to.Replica] == 0
+	if !stays || willing && slices.Contains(goal.Voters, to.Replica) && !slices.Contains(goal.Voters, c.Self) {
+		return memberStep{Kind: stepTransfer, Replica: to.Replica, Why: "this leader is to go"}
+	}
+	return memberStep{Kind: stepPropose, Why: "leaving the joint configuration"}
+}
+
+// successor chooses among the other incoming voters that keep up. Undamaged ones come first, then
+// those with the fewest offers, then fit ones, then those of goal, then the most advanced. A
+// transfer to one that lags would stop the writes, and fail.
+func successor(c multiraft.Configuration, goal memberGoal) (best multiraft.Progress, found bool) {
+	for _, p := range c.Progress {
+		if p.Replica == c.Self || !p.Active || p.Lags || !slices.Contains(c.Voters, p.Replica) {
+			continue
+		}
+		better := p.Match > best.Match
+		switch wanted := slices.Contains(goal.Voters, p.Replica); {
+		case p.Damaged != best.Damaged:
+			better = !p.Damaged
+		case goal.Offers[p.Replica] != goal.Offers[best.Replica]:
+			better = goal.Offers[p.Replica] < goal.Offers[best.Replica]
+		case p.Unfit != best.Unfit:
+			better = !p.Unfit
+		case wanted != slices.Contains(goal.Voters, best.Replica):
+			better = wanted
+		}
+		if !found || better {
+			best, found = p, true
+		}
+	}
+	return best, found
+}
+
+// settleLearners removes learners that goal does not name, and adds those that are missing.
+func settleLearners(c multiraft.Configuration, goal memberGoal) memberStep {
+	for _, id := range c.Learners {
+		if !slices.Contains(goal.Learners, id) {
+			return proposeOne("removing a learner", raftpb.ConfChangeSingle{Type: raftpb.ConfChangeRemoveNode, NodeID: id})
+		}
+	}
+	return addLearner(c, goal)
+}
+
+// addLearner adds a learner of goal that is no member. Without one the step is stepDone.
+func addLearner(c multiraft.Configuration, goal memberGoal) memberStep {
+	for _, id := range goal.Learners {
+		if !slices.Contains(c.Learners, id) && !slices.Contains(c.Voters, id) {
+			return proposeOne("adding a learner that stays one", raftpb.ConfChangeSingle{Type: raftpb.ConfChangeAddLearnerNode, NodeID: id})
+		}
+	}
+	return memberStep{Kind: stepDone}
+}
+
+// enterJoint adds the new replicas as learners, waits for them, and then proposes the joint
+// configuration.
+func enterJoint(c multiraft.Configuration, goal memberGoal, voters []uint64, caughtUp uint64) memberStep {
+	var changes []raftpb.ConfChangeSingle
+	for _, id := range voters {
+		if slices.Contains(c.Voters, id) {
+			continue
+		}
+		if !slices.Contains(c.Learners, id) {
+			if len(c.Learners) == 0 && goal.MayAddLearner != nil && !goal.MayAddLearner() {
+				return memberStep{Kind: stepWait, Why: "waiting until the new replicas of other partitions have caught up"}
+			}
+			return proposeOne("adding a learner", raftpb.ConfChangeSingle{Type: raftpb.ConfChangeAddLearnerNode, NodeID: id})
+		}
+		changes = append(changes, raftpb.ConfChangeSingle{Type: raftpb.ConfChangeAddNode, NodeID: id})
+	}
+	if c.Presumed {
+		return awaitAnswers
+	}
+	keepUp := 0
+	for _, id := range voters {
+		if p, ok := progressOf(c, id); ok && p.Active && !p.Lags {
+			keepUp++
+		}
+	}
+	majority := len(voters)/2 + 1
+	for _, ch := range changes {
+		p, _ := progressOf(c, ch.NodeID)
+		if !p.Active && goal.SkipsAbsent && keepUp > majority {
+			continue
+		}
+		if !p.Active || p.Match < caughtUp {
+			return memberStep{Kind: stepWait, Replica: ch.NodeID, Why: "a new replica catches up"}
+		}
+	}
+	// The new majority is needed as soon as the change is in the log. Without one the Raft group
+	// would stop, and with one that lags it would take no writes until that has caught up.
+	if keepUp < majority {
+		return memberStep{Kind: stepWait, Why: "waiting until a majority of the future replicas can be reached and has caught up"}
+	}
+	if dropsLastSound(c, voters, func(p multiraft.Progress) bool { return p.Active }) {
+		return awaitRepair
+	}
+	for _, id := range c.Voters {
+		if !slices.Contains(voters, id) {
+			changes = append(changes, raftpb.ConfChangeSingle{Type: raftpb.ConfChangeRemoveNode, NodeID: id})
+		}
+	}
+	return memberStep{Kind: stepPropose, Why: "entering the joint configuration",
+		Change: raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit, Changes: changes}}
+}
+
+var (
+	awaitRepair  = memberStep{Kind: stepWait, Why: "waiting until one of the future replicas is repaired"}
+	awaitAnswers = memberStep{Kind: stepWait, Why: "waiting until slow replicas answer again"}
+)
+
+// dropsLastSound says whether a present voter without damage would leave, while the future voters
+// have no such replica that keeps up. A repair fetches records from members only.
+func dropsLastSound(c multiraft.Configuration, voters []uint64, present func(multiraft.Progress) bool) bool {
+	sound := func(p multiraft.Progress) bool { return present(p) && !p.Damaged }
+	leaves := func(p multiraft.Progress) bool { return sound(p) && !p.Learner && !slices.Contains(voters, p.Replica) }
+	stays := func(p multiraft.Progress) bool { return sound(p) && !p.Lags && slices.Contains(voters, p.Replica) }
+	return slices.ContainsFunc(c.Progress, leaves) && !slices.ContainsFunc(c.Progress, stays)
+}
+
+func progressOf(c multiraft.Configuration, replica uint64) (multiraft.Progress, bool) {
+	i := slices.IndexFunc(c.Progress, func(p multiraft.Progress) bool { return p.Replica == replica })
+	if i < 0 {
+		return multiraft.Progress{}, false
+	}
+	return c.Progress[i], true
+}
+
+func proposeOne(why string, ch raftpb.ConfChangeSingle) memberStep {
+	return memberStep{Kind: stepPropose, Why: why, Change: raftpb.ConfChangeV2{Changes: []raftpb.ConfChangeSingle{ch}}}
+}

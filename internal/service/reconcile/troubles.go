@@ -1,0 +1,28 @@
+package reconcile
+
+import (
+	"errors"
+	"io/fs"
+
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+)
+
+// WhyClosed returns why this node could not open its replica of a partition, and no cause if it
+// could, or has none.
+func (r *Reconciler) WhyClosed(p *metadata.Partition) (cause metadata.Cause, detail string) {
+	replica, held := p.Held(r.cfg.Node, r.cfg.Dir)
+	r.replicas.mu.Lock()
+	defer r.replicas.mu.Unlock()
+	switch f := r.replicas.failed[replica.ID]; {
+	case !held || f == nil:
+		return "", ""
+	case errors.Is(f.err, errMemory):
+		return metadata.NoMemory, ""
+	case errors.Is(f.err, fs.ErrPermission):
+		return metadata.Forbidden, f.err.Error()
+	case beyondRepair(f.err):
+		return metadata.Fenced, f.err.Error()
+	default:
+		return metadata.Unopened, f.err.Error()
+	}
+}

@@ -1,0 +1,171 @@
+package reconcile
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+)
+
+// WithoutMethod is the number of the call with which the controller asks whether the Raft groups
+// that a node leads can do without another node's data directory. It takes a withoutQuestion and
+// returns a withoutAnswer, as JSON.
+const WithoutMethod uint16 = 0x0340
+
+// withoutTimeout is how long the Raft groups have to confirm. The call may take a second more, and
+// must end within an attempt of the request to the controller.
+const withoutTimeout = 3 * time.Second
+
+type withoutQuestion struct {
+	Node     int32             `json:"node"`
+	Replicas map[uint64]uint64 `json:"replicas"` // of that node, by Raft group
+}
+
+type withoutAnswer struct {
+	Dir       uuid.UUID `json:"dir"`       // of the node that answers
+	Connected bool      `json:"connected"` // it is connected to the node in question
+	Confirmed []uint64  `json:"confirmed"` // Raft groups
+}
+
+var errConnected = errors.New("it is still connected")
+
+// ConfirmWithout is controller.Config.ConfirmWithout.
+func (r *Reconciler) ConfirmWithout(ctx context.Context, n *metadata.Node, replicas map[uint64]uint64) (needed []uint64, err error) {
+	cfg := &r.cfg
+	ctx, cancel := clock.WithTimeout(ctx, cfg.Clock, withoutTimeout+time.Second)
+	defer cancel()
+	if cfg.reaches(n.ID) {
+		if cfg.askWithout(ctx, n.ID, withoutQuestion{Node: n.ID}).Dir == n.Dir {
+			return nil, controller.ErrNodeIdentity
+		}
+		return nil, errConnected // the connection to a dead machine takes a while to end
+	}
+	led := map[int32]map[uint64]uint64{}
+	for _, id := range slices.Sorted(maps.Keys(replicas)) {
+		switch leader := cfg.Leader(id); {
+		case leader < 0 || !cfg.reaches(leader):
+			needed = append(needed, id)
+		case led[leader] == nil:
+			led[leader] = map[uint64]uint64{id: replicas[id]}
+		default:
+			led[leader][id] = replicas[id]
+		}
+	}
+	if len(needed) > 0 {
+		return needed, nil // A node may wait for days, and each question costs every group an entry.
+	}
+	answers := make([]withoutAnswer, len(led))
+	tasks := clock.Group{Clock: cfg.Clock}
+	for i, leader := range slices.Sorted(maps.Keys(led)) {
+		tasks.Go(func() { answers[i] = cfg.askWithout(ctx, leader, withoutQuestion{n.ID, led[leader]}) })
+	}
+	tasks.Wait()
+	open := maps.Clone(replicas)
+	for _, a := range answers {
+		if a.Connected {
+			return nil, errConnected
+		}
+		for _, id := range a.Confirmed {
+			delete(open, id)
+		}
+	}
+	return slices.Sorted(maps.Keys(open)), nil
+}
+
+func (c *Config) reaches(node int32) bool { return node == c.Node || c.Peers.PeerVersion(node) != 0 }
+
+// askWithout asks a node. One that does not answer confirms nothing.
+func (c *Config) askWithout(ctx context.Context, node int32, q withoutQuestion) (a withoutAnswer) {
+	if node == c.Node {
+		return c.answerWithout(ctx, q)
+	}
+	body, _ := json.Marshal(q) // numbers can't fail
+	body, err := c.Peers.Call(ctx, node, WithoutMethod, body)
+	if err != nil || json.Unmarshal(body, &a) != nil {
+		return withoutAnswer{}
+	}
+	return a
+}
+
+// HandleWithout answers a call of WithoutMethod.
+func (r *Reconciler) HandleWithout(ctx context.Context, body []byte) ([]byte, error) {
+	var q withoutQuestion
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, fmt.Errorf("a question about a data directory: %w", err)
+	}
+	return json.Marshal(r.cfg.answerWithout(ctx, q))
+}
+
+// answerWithout has all Raft groups of a question commit an entry at the same time.
+func (c *Config) answerWithout(ctx context.Context, q withoutQuestion) withoutAnswer {
+	a := withoutAnswer{Dir: c.Dir, Connected: c.reaches(q.Node)}
+	if a.Connected {
+		return a
+	}
+	ctx, cancel := clock.WithTimeout(ctx, c.Clock, withoutTimeout)
+	defer cancel()
+	confirmed := make(chan uint64, len(q.Replicas)) // 0 for a Raft group that has not
+	for _, id := range slices.Sorted(maps.Keys(q.Replicas)) {
+		c.commitWithout(id, q.Replicas[id], confirmed)
+	}
+	for range q.Replicas {
+		id, late := clock.Recv(c.Clock, ctx, confirmed)
+		if late != nil {
+			break
+		}
+		if id != 0 {
+			a.Confirmed = append(a.Confirmed, id)
+		}
+	}
+	return a
+}
+
+// commitWithout sends raftGroup to result if a new entry reaches a majority without a replica, and
+// otherwise 0. It does not block.
+func (c *Config) commitWithout(raftGroup, replica uint64, result chan<- uint64) {
+	r, ok := c.RaftGroup(raftGroup)
+	if !ok {
+		result <- 0
+		return
+	}
+	r.ConfirmWithout(replica, func(err error) {
+		if err != nil {
+			result <- 0
+			return
+		}
+		r.Configuration(func(conf multiraft.Configuration, err error) {
+			if err != nil || !doesWithout(conf, replica) {
+				result <- 0
+				return
+			}
+			result <- raftGroup
+		})
+	})
+}
+
+// doesWithout reports whether the voters other than one that have everything committed are a
+// majority, in both halves of a joint configuration. The leader must be undamaged, or that replica
+// may have the only sound copy of some records.
+func doesWithout(c multiraft.Configuration, replica uint64) bool {
+	majority := func(voters []uint64) bool {
+		have := 0
+		for _, id := range voters {
+			if p, _ := progressOf(c, id); id != replica && p.Match >= c.Commit {
+				have++
+			}
+		}
+		return len(voters) == 0 || have > len(voters)/2
+	}
+	self, _ := progressOf(c, c.Self)
+	return !self.Damaged && majority(c.Voters) && majority(c.Outgoing)
+}

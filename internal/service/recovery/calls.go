@@ -1,0 +1,150 @@
+package recovery
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+)
+
+// The methods of calls between nodes.
+const (
+	// Method carries a request and its replies as JSON.
+	Method uint16 = 0x0d00
+	// MetadataMethod has no request. It is answered with the node's survivingMetadata.
+	MetadataMethod uint16 = 0x0d01
+)
+
+// task is what a node is asked to do with each of some Raft groups.
+type task string
+
+const (
+	taskSurvey  task = "survey"  // report the position of the replica's log
+	taskLead    task = "lead"    // take over if chosen; as the leader, report the end and open transactions
+	taskJudge   task = "judge"   // decide about open transactions (txn.Coordinator.Settle)
+	taskEnd     task = "end"     // end open transactions
+	taskLower   task = "lower"   // lower the groups' offsets (group.Lower)
+	taskHighest task = "highest" // report the highest id of a schema (registry.Registry.Highest)
+	taskLive    task = "live"    // report the nodes that can be reached
+	taskWaits   task = "waits"   // as the metadata's leader, report what recoveries wait for
+)
+
+// request asks a node to do one task with some Raft groups. It gets one reply for each of them.
+type request struct {
+	Task task
+	// Index is that of the image on which the request is based.
+	Index   uint64
+	Groups  []uint64
+	Open    []txn.Open                    `json:",omitempty"`
+	Endings map[uint64][]partition.Ending `json:",omitempty"`
+	Ends    []group.End                   `json:",omitempty"`
+}
+
+// reply is the outcome of a task for one Raft group on one node.
+type reply struct {
+	Error    string             `json:",omitempty"`
+	Closed   bool               `json:",omitempty"` // the replica is not open, but may be sound
+	Replica  uint64             `json:",omitempty"`
+	Position multiraft.Position `json:",omitzero"`
+	Reach    partition.Reach    `json:",omitzero"`
+	Leads    bool               `json:",omitempty"`
+	End      int64              `json:",omitempty"`
+	Open     []txn.Open         `json:",omitempty"`
+	Verdicts []txn.Verdict      `json:",omitempty"`
+	Live     []int32            `json:",omitempty"`
+	Highest  int32              `json:",omitempty"`
+
+	unanswered bool // the call has failed, and Error says why
+}
+
+// place is a Raft group on a node.
+type place struct {
+	raftGroup uint64
+	node      int32
+}
+
+// callAll sends a request to the nodes of some places, to all at once. The result has a reply for
+// each place, even if its call has failed.
+func (s *Service) callAll(ctx context.Context, req request, places []place) map[place]reply {
+	ctx, cancel := clock.WithTimeout(ctx, s.cfg.Clock, callTimeout)
+	defer cancel()
+	byNode := map[int32][]uint64{}
+	for _, at := range places {
+		byNode[at.node] = append(byNode[at.node], at.raftGroup)
+	}
+	var mu sync.Mutex
+	out := make(map[place]reply, len(places))
+	calls := clock.Group{Clock: s.cfg.Clock}
+	for _, node := range slices.Sorted(maps.Keys(byNode)) {
+		req := req
+		req.Groups = byNode[node]
+		calls.Go(func() {
+			replies, err := s.call(ctx, node, req)
+			if err != nil {
+				replies = slices.Repeat([]reply{{Error: err.Error(), unanswered: true}}, len(req.Groups))
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			for i, id := range req.Groups {
+				out[place{id, node}] = replies[i]
+			}
+		})
+	}
+	calls.Wait()
+	return out
+}
+
+// call sends a request to one node, which may be this one.
+func (s *Service) call(ctx context.Context, node int32, req request) ([]reply, error) {
+	if node == s.cfg.Node {
+		return s.serve(ctx, req)
+	}
+	if !s.cfg.View.Live(node) {
+		return nil, errors.New("the node can't be reached")
+	}
+	body, err := json.Marshal(req)
+	if err != nil {
+		return nil, err
+	}
+	body, err = s.cfg.Peers.Call(ctx, node, Method, body)
+	if err != nil {
+		return nil, err
+	}
+	var replies []reply
+	if err := json.Unmarshal(body, &replies); err != nil {
+		return nil, err
+	}
+	if len(replies) != len(req.Groups) {
+		return nil, fmt.Errorf("%d replies about %d partitions", len(replies), len(req.Groups))
+	}
+	return replies, nil
+}
+
+// HandleCall answers a call of Method or MetadataMethod.
+func (s *Service) HandleCall(ctx context.Context, method uint16, body []byte) ([]byte, error) {
+	if method == MetadataMethod {
+		m, err := readMetadata(s.cfg.WAL)
+		if err != nil {
+			return nil, err
+		}
+		return m.encode()
+	}
+	var req request
+	if err := json.Unmarshal(body, &req); err != nil {
+		return nil, err
+	}
+	replies, err := s.serve(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(replies)
+}

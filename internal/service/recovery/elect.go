@@ -1,0 +1,244 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+)
+
+// Elect plans the recovery of those of some partitions that have no leader. With execute it begins
+// the recoveries, and waits for their ends until ctx ends. They go on after that. named has the
+// partitions by topic. nil stands for all, but then no partition continues without a surviving log.
+func (s *Service) Elect(
+	ctx context.Context, named map[string][]int32, execute bool,
+) ([]metadata.UncleanElection, error) {
+	img, err := s.cfg.Controller.Read(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("the cluster's metadata can't be read; "+
+			"if they have lost their majority, see chronik recover --help: %w", err)
+	}
+	r := s.newRound(img)
+	elections, err := r.planElections(ctx, named)
+	if err != nil {
+		return nil, err
+	}
+	if !execute {
+		return resultsOf(elections), nil
+	}
+	if err := r.begin(ctx, elections); err != nil {
+		return nil, err
+	}
+	err = s.awaitEnds(ctx, elections)
+	return resultsOf(elections), err
+}
+
+// election is the recovery of one partition, as an operator has asked for it.
+type election struct {
+	result    metadata.UncleanElection
+	raftGroup uint64
+	// number is that of the recovery whose end is awaited.
+	number uint64
+	// step begins the recovery. It is nil if the partition is skipped, or a pending recovery goes on.
+	step *controller.RecoveryStep
+}
+
+func resultsOf(elections []*election) []metadata.UncleanElection {
+	var results []metadata.UncleanElection
+	for _, e := range elections {
+		results = append(results, e.result)
+	}
+	return results
+}
+
+// planElections surveys the named partitions, and plans an election for each that needs one.
+func (r *round) planElections(ctx context.Context, named map[string][]int32) ([]*election, error) {
+	refs, err := r.leaderless(named)
+	if err != nil {
+		return nil, err
+	}
+	if len(refs) > 0 {
+		// This leaves time for an ordinary election, and for a leader without a majority to step down.
+		if err := clock.Sleep(ctx, r.cfg.Clock, 3*r.cfg.ElectionTimeout); err != nil {
+			return nil, err
+		}
+	}
+	surveys := r.survey(ctx, refs)
+	rules := electionRules{self: r.cfg.Node, named: named != nil, witnesses: r.witnesses(ctx, surveys)}
+	var elections []*election
+	for _, s := range surveys {
+		e, err := planElection(s, rules)
+		if err != nil {
+			return nil, err
+		}
+		if e != nil {
+			elections = append(elections, e)
+		}
+	}
+	return elections, nil
+}
+
+// leaderless returns the named partitions that may need a recovery.
+func (r *round) leaderless(named map[string][]int32) ([]metadata.PartitionRef, error) {
+	asked := map[uint64]bool{}
+	for _, name := range slices.Sorted(maps.Keys(named)) {
+		t := r.img.Topics.At(name)
+		for _, index := range named[name] {
+			if t == nil || index < 0 || int(index) >= len(t.Partitions) {
+				return nil, fmt.Errorf("there is no partition %s-%d", name, index)
+			}
+			asked[t.Partitions[index].Group] = true
+		}
+	}
+	return r.where(func(ref metadata.PartitionRef) bool {
+		p := ref.Partition
+		if named != nil && !asked[p.Group] {
+			return false
+		}
+		return p.Recovery.Pending() || r.leader(p.Group) < 0 || !r.reachesMajority(p)
+	}), nil
+}
+
+// witnesses maps each node that some node reaches to one that does. It asks only if a survey has not
+// reached a replica, because one broken connection must not make a survivor count as lost.
+func (r *round) witnesses(ctx context.Context, surveys []survey) map[int32]int32 {
+	if !slices.ContainsFunc(surveys, func(s survey) bool { return len(s.unreached) > 0 }) {
+		return nil
+	}
+	var places []place
+	for _, node := range r.cfg.View.LiveNodes() {
+		places = append(places, place{metadata.MetadataGroup, node})
+	}
+	replies := r.callAll(ctx, request{Task: taskLive}, places)
+	witnesses := map[int32]int32{}
+	for _, at := range places {
+		for _, node := range replies[at].Live {
+			witnesses[node] = at.node
+		}
+	}
+	return witnesses
+}
+
+// electionRules are what planElection needs besides a survey.
+type electionRules struct {
+	self      int32
+	named     bool            // the operator has named the partition
+	witnesses map[int32]int32 // see round.witnesses
+}
+
+// planElection decides which replicas of a partition are given up. It returns nil if the partition
+// needs no recovery, and an error if a replica that would be given up may still have its records.
+func planElection(s survey, rules electionRules) (*election, error) {
+	p := s.ref.Partition
+	if s.leads && !p.Recovery.Pending() {
+		return nil, nil
+	}
+	if s.slowErr != nil {
+		return nil, fmt.Errorf("%w: try again, or upgrade or stop that node", s.slowErr)
+	}
+	for _, node := range s.unreached {
+		if witness, ok := rules.witnesses[node]; ok {
+			return nil, fmt.Errorf("node %d has a replica of %s, and node %d reaches it, but node %d did not: "+
+				"mend that link and try again, or stop node %[1]d", node, nameOf(s.ref), witness, rules.self)
+		}
+	}
+	empty := s.best.Replica == 0
+	e := &election{raftGroup: p.Group, number: p.Recovery.Number, result: metadata.UncleanElection{
+		Topic:     s.ref.Topic.Name,
+		Partition: p.Index,
+		Node:      s.node,
+		Lost:      s.lost,
+		End:       s.best.End,
+		Empty:     empty,
+		Skipped:   empty && !rules.named,
+	}}
+	if e.result.Skipped {
+		return e, nil
+	}
+	if s.closedErr != nil {
+		return nil, fmt.Errorf("%w, but may be sound: chronik cluster status says how to open it. "+
+			"To give it up, stop that node", s.closedErr)
+	}
+	if p.Recovery.Pending() && len(s.lost) == 0 {
+		return e, nil
+	}
+	e.number++
+	e.step = &controller.RecoveryStep{
+		Group:    p.Group,
+		To:       metadata.Recovery{Number: e.number, Stage: metadata.Choosing},
+		Replicas: s.usable,
+		Node:     s.node,
+	}
+	return e, nil
+}
+
+// begin commits the first steps of some elections.
+func (r *round) begin(ctx context.Context, elections []*election) error {
+	var steps []controller.RecoveryStep
+	for _, e := range elections {
+		if e.step != nil {
+			steps = append(steps, *e.step)
+		}
+	}
+	if len(steps) == 0 {
+		return nil
+	}
+	err := r.cfg.Controller.RequireVersion(ctx, transport.RecoveryVersion)
+	if errors.Is(err, controller.ErrOlderNode) {
+		return fmt.Errorf("%w. If their disks are lost, start them all with this release and empty data directories, "+
+			"and see chronik cluster status", err)
+	}
+	if err != nil {
+		return err
+	}
+	return r.commit(ctx, steps)
+}
+
+// awaitEnds waits for the recoveries of some elections, and completes their results.
+func (s *Service) awaitEnds(ctx context.Context, elections []*election) error {
+	waits := "it takes longer"
+	for {
+		pending, err := collectResults(s.cfg.Metadata.Image(), elections)
+		if err != nil {
+			return err
+		}
+		if !pending {
+			return nil
+		}
+		leader := place{metadata.MetadataGroup, s.leader(metadata.MetadataGroup)}
+		got := s.callAll(ctx, request{Task: taskWaits}, []place{leader})[leader]
+		if !got.unanswered {
+			waits = cmp.Or(got.Error, waits)
+		}
+		if err := clock.Sleep(ctx, s.cfg.Clock, pollPause); err != nil {
+			return fmt.Errorf("the recovery has begun, and goes on by itself. It has not ended because %s", waits)
+		}
+	}
+}
+
+// collectResults completes the elections whose recoveries have ended, and reports whether any is left.
+func collectResults(img *metadata.Image, elections []*election) (pending bool, err error) {
+	for _, e := range elections {
+		p := img.Groups.At(e.raftGroup).Partition
+		switch {
+		case e.result.Skipped || e.result.Done:
+		case p == nil || p.Recovery.Number < e.number:
+			return false, fmt.Errorf("%s-%d has changed meanwhile: try again", e.result.Topic, e.result.Partition)
+		case p.Recovery.Pending():
+			pending = true
+		default:
+			e.result.Done = true
+			e.result.Node = p.Replicas[0].Node
+			e.result.End = p.Recovery.End
+			e.result.Torn = p.Recovery.Torn
+		}
+	}
+	return pending, nil
+}

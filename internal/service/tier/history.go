@@ -1,0 +1,100 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+)
+
+// divergenceGap is by how many versions a list passes the newest list of a history that diverged.
+const divergenceGap = 1 << 20
+
+// history is what a leader knows about its partition's lists before it commits its first one.
+type history struct {
+	next       int64 // the version that the leader's first list would have
+	inBucket   int64 // the highest version of a list in the bucket, or 0
+	epochStart int64 // objformat.Owner.FirstVersion of the present owner
+	copySeen   bool  // a copy of the cluster has used the bucket
+}
+
+// historyDecision says how a leader continues.
+type historyDecision struct {
+	version  int64 // of its first list
+	diverged bool  // the bucket has a list that the replicas have never had
+	hold     bool  // nothing may be deleted for DeleteDelay
+	verify   bool  // the listed objects may be missing
+}
+
+// decideHistory compares a leader's list with the newest one in the bucket.
+//
+// If the bucket's list is later, the histories have diverged: a recovery has lost that list, or a
+// copy of the cluster is running. Its objects may be the only copy of their records, so deletions
+// are held. They are also held if the list is that of a cluster which this one has taken over, and
+// after a copy was found, because both may still run.
+func decideHistory(h history) historyDecision {
+	if h.inBucket >= h.next {
+		return historyDecision{version: h.inBucket + divergenceGap, diverged: true, hold: true, verify: true}
+	}
+	takenOver := 0 < h.inBucket && h.inBucket < h.epochStart
+	return historyDecision{
+		version: h.next,
+		hold:    takenOver || h.copySeen,
+		verify:  h.inBucket == 0, // A bucket without any list may have replaced a lost one.
+	}
+}
+
+// checkHistory commits the job's first list as decideHistory says. It does nothing if that is done.
+func (j *job) checkHistory(ctx context.Context) error {
+	if j.historyChecked.Load() {
+		return nil
+	}
+	inBucket, err := j.highestSaved(ctx)
+	if err != nil {
+		return err
+	}
+	var d historyDecision
+	err = j.changeList(ctx, func(next *objformat.List) error {
+		d = decideHistory(history{
+			next:       next.Version,
+			inBucket:   inBucket,
+			epochStart: j.s.BucketState().Owner.FirstVersion(),
+			copySeen:   j.copySeen,
+		})
+		next.Version = d.version
+		if d.hold {
+			next.Hold = j.s.Clock.Now().Add(j.s.DeleteDelay).UnixMilli()
+		}
+		return nil
+	})
+	// A command that has timed out may still be committed, so these two hold after an error too.
+	j.sweeping.wanted = true
+	if d.verify {
+		j.suspect.Store(true)
+	}
+	if err != nil {
+		return err
+	}
+	if d.diverged {
+		j.log.Warn("the bucket has a later state of this partition than its replicas: that is right after a recovery; "+
+			"otherwise a copy of the cluster is running, and must stop",
+			"no_deletions_until", time.UnixMilli(j.t.List().Hold).UTC())
+	}
+	j.historyChecked.Store(true)
+	return nil
+}
+
+// highestSaved returns the highest version of the partition's lists in the bucket, or 0.
+func (j *job) highestSaved(ctx context.Context) (int64, error) {
+	return objformat.Highest(ctx, j.s.store, j.t.Folder().Key(objformat.Lists))
+}
+
+// noticeCopy has the history checked again if a copy of the cluster has used the bucket, because
+// the newest list there may be the copy's.
+func (j *job) noticeCopy() {
+	if errors.Is(j.s.BucketState().Err, errCopied) {
+		j.copySeen = true
+		j.historyChecked.Store(false)
+	}
+}

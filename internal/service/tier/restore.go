@@ -1,0 +1,227 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/storage/objstore"
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/storage/segment/seal"
+)
+
+type restoreAction int
+
+const (
+	// downloadRecords appends the origin's next batches to the replicas' files.
+	downloadRecords restoreAction = iota
+	// copyObjects copies the origin's next objects into the partition's own folder.
+	copyObjects
+	// skipToEnd ends the restore of a partition whose folder has all objects.
+	skipToEnd
+)
+
+// decideRestore returns the next step of filling a partition that has the list own from the list
+// source. inPlace says that both are in the same folder.
+func decideRestore(source, own *objformat.List, inPlace bool) restoreAction {
+	switch {
+	case source.Mode != objformat.Tiered:
+		return downloadRecords
+	case !inPlace && (own.Version == 0 || own.End < source.End):
+		return copyObjects
+	}
+	return skipToEnd
+}
+
+// restore takes the next step of filling a partition from its origin.
+func (j *job) restore(ctx context.Context) error {
+	origin, err := j.originView(ctx)
+	if err != nil {
+		return err
+	}
+	source := origin.List
+	step := partition.Import{From: j.p.HighWatermark(), Start: source.Start}
+	switch decideRestore(source, j.t.List(), j.restoresInPlace()) {
+	case copyObjects:
+		return j.changeList(ctx, func(next *objformat.List) error { return j.copyNextObjects(ctx, origin, next) })
+	case downloadRecords:
+		if err := j.download(origin, &step); err != nil {
+			return err
+		}
+	case skipToEnd:
+		step.SkipTo = source.End
+		step.Last = true
+	}
+	if step.Last && j.restoresInPlace() && max(step.From, step.SkipTo) == source.End {
+		if err := j.adoptList(ctx, source); err != nil {
+			return err
+		}
+	}
+	if step.Last && origin.Folder == j.t.Folder() { // A topic with a new id has no share groups.
+		step.Shares = j.source.Shares
+	}
+	return j.importStep(ctx, step)
+}
+
+// explainRestoreError adds advice to the errors of a restore that only an operator can end.
+func explainRestoreError(err error) error {
+	if errors.Is(err, objstore.ErrMissing) || errors.Is(err, objformat.ErrDamaged) {
+		return fmt.Errorf("its restore waits: %w; bring that object back, "+
+			"or delete the topic and restore another backup of it", err)
+	}
+	return err
+}
+
+// adoptList makes the origin's list the partition's own, under a new version.
+func (j *job) adoptList(ctx context.Context, source *objformat.List) error {
+	return j.changeList(ctx, func(next *objformat.List) error {
+		version := next.Version
+		*next = *source
+		next.Version = version
+		next.Cleaned = 0
+		return nil
+	})
+}
+
+// importStep commits a step of the restore.
+func (j *job) importStep(ctx context.Context, step partition.Import) error {
+	j.steps.Add(1)
+	err := j.withTimeout(ctx, func(ctx context.Context) error { return j.t.Import(ctx, j.term, step) })
+	if !j.t.Restoring() { // The last step may have been applied in spite of an error.
+		j.log.Info("the partition is restored", "start", j.p.LogStart(), "end", j.p.HighWatermark())
+		j.source = nil
+		j.suspect.Store(true)
+	}
+	return err
+}
+
+// restoresInPlace reports whether the objects of the origin are in the partition's own folder.
+func (j *job) restoresInPlace() bool {
+	return !j.origin.Foreign && j.originFolder() == j.t.Folder()
+}
+
+func (j *job) originFolder() objformat.Folder { return objformat.FolderOf(j.origin.Topic, j.p.Index()) }
+
+// originView returns a view of the list from which the partition is restored.
+func (j *job) originView(ctx context.Context) (objformat.View, error) {
+	cache := j.s.Cache
+	if j.origin.Foreign {
+		cache = j.s.Foreign
+	}
+	if cache == nil {
+		return objformat.View{}, errors.New("its restore has not ended: " +
+			"start all nodes with --restore and --restore-from until it has")
+	}
+	folder := j.originFolder()
+	if j.source == nil {
+		saved, err := objformat.Get[objformat.Saved](ctx, cache.Store(), folder.Key(j.origin.Lists[j.p.Index()]))
+		if err != nil {
+			return objformat.View{}, err
+		}
+		j.source = &saved
+	}
+	return objformat.View{Cache: cache, Folder: folder, List: &j.source.List}.Waiting(ctx), nil
+}
+
+// download puts the origin's next batches into a step. If none is left, it makes it the last step.
+func (j *job) download(origin objformat.View, step *partition.Import) error {
+	source := origin.List
+	got, err := origin.Read(max(step.From, source.Start), math.MaxInt, false)
+	if err != nil {
+		return err
+	}
+	if first, err := record.ParseHeader(got.Bytes); err == nil {
+		step.Batches = got.Bytes
+		step.Holes = source.Holes
+		step.SkipTo = min(first.BaseOffset, source.Start)
+		return nil
+	}
+	step.Last = true
+	if step.From == 0 { // The origin has no records, so the log begins at its end.
+		step.SkipTo = source.End
+		step.Start = source.End
+	}
+	step.Batches, err = j.missingMarkers(origin, step.From)
+	return err
+}
+
+// missingMarkers returns the markers that lay behind the end of the origin's list, with offsets
+// from the given one on. Only stable records are uploaded, so all listed transactions had ended.
+// Those that the origin does not call aborted were committed.
+func (j *job) missingMarkers(origin objformat.View, offset int64) ([]byte, error) {
+	aborted, err := origin.Unmarked()
+	if err != nil {
+		return nil, err
+	}
+	var batches []byte
+	for i, open := range j.p.OpenTransactions() {
+		marker := record.Marker{
+			ProducerID:    open.ID,
+			ProducerEpoch: open.Epoch,
+			First:         open.TransactionStart,
+			Commit:        !slices.ContainsFunc(aborted, func(a seal.Aborted) bool { return a.ProducerID == open.ID }),
+		}
+		batch, err := marker.Batch(open.LastTime)
+		if err != nil {
+			return nil, err
+		}
+		record.SetOffset(batch, offset+int64(i), int32(j.term))
+		batches = append(batches, batch...)
+	}
+	return batches, nil
+}
+
+// copyNextObjects copies up to objectsPerCommand objects into the partition's folder, and adds
+// them to next.
+func (j *job) copyNextObjects(ctx context.Context, origin objformat.View, next *objformat.List) error {
+	source := origin.List
+	if next.Mode != objformat.Tiered { // This is the first step.
+		*next = next.Emptied(source.Start)
+		next.Mode = objformat.Tiered
+		next.Holes = source.Holes
+		next.Epochs = source.Epochs
+	}
+	var objects []objformat.Object
+	for at := next.End; at < source.End && len(objects) < objectsPerCommand; {
+		o, err := origin.At(at)
+		if err != nil {
+			return err
+		}
+		objects = append(objects, o)
+		at = o.To
+	}
+	err := objformat.Parallel(j.s.Clock, len(objects), objectsPerCommand, func(i int) error {
+		return j.copyObject(ctx, origin, &objects[i], next.Version)
+	})
+	if err != nil {
+		return err
+	}
+	return j.addObjects(ctx, next, objects...)
+}
+
+// copyObject copies an object of the origin, and gives o its new name for the list of a version.
+// A missing object is no error. It is listed all the same, so that readers get an error at its
+// offsets, and still get the records of the other objects.
+func (j *job) copyObject(ctx context.Context, origin objformat.View, o *objformat.Object, version int64) error {
+	if _, err := clock.Recv(j.s.Clock, ctx, j.s.buffers); err != nil {
+		return err
+	}
+	defer func() { j.s.buffers <- nil }() // The download takes the memory of the buffer.
+
+	data, err := objformat.Load(ctx, origin.Cache.Store(), origin.Folder, *o)
+	o.Stamp(version)
+	if errors.Is(err, objstore.ErrMissing) {
+		// After the restore, reuploadMissing replaces this report with one that has the offsets.
+		j.recordOutcome(ctx, &j.loss, fmt.Errorf("%s in its origin: %w", objformat.Lost, err))
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return j.put(ctx, *o, data)
+}

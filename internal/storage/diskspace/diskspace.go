@@ -1,0 +1,179 @@
+// Package diskspace refuses writes while a node's disk is nearly full, so that data accepted before
+// can still be written: committed entries must be applied, and the write-ahead log must go on (rule
+// 11 of docs/internals/raft.md). Reads go on, and writes resume once there is space again. Consumer
+// groups and transactions may use most of the reserve meanwhile, so that clients can read, commit
+// their offsets, and end open transactions.
+package diskspace
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+const (
+	// Reserve is how many bytes a node keeps free: it refuses clients' writes while there are less.
+	// It has space for the uncommitted entries of many Raft groups, their segments, and two files
+	// of the write-ahead log.
+	Reserve = config.DiskReserve
+	// checkInterval is the time between two checks of the free space.
+	checkInterval = time.Second
+	// ownShare is the part of the reserve that the cluster's own topics leave free: an eighth.
+	ownShare = 8
+	// reminderInterval is the time after which the log says again that writes are refused.
+	reminderInterval = 5 * time.Minute
+)
+
+// Config configures a Guard.
+type Config struct {
+	FS     vfs.FS
+	Dir    string // the data directory
+	Topics string // the directory of the partitions, which may be a disk of its own
+	Clock  clock.Clock
+	Logger *slog.Logger
+	// Reserve is how many bytes are kept free, and Ballast the size of the file that holds back
+	// more. 0 takes the defaults.
+	Reserve, Ballast int64
+	// LogError returns why the write-ahead log has no space, nil if it has.
+	LogError func() error
+	// OnFull is called when the disk becomes full, and when it has space again. It must not block.
+	OnFull func(full bool)
+}
+
+// Guard says whether a node's disk takes writes. It is safe for concurrent use.
+type Guard struct {
+	cfg     Config
+	reserve uint64
+	ballast *ballast
+	err     atomic.Pointer[error] // why clients' writes are refused; nil: they are not
+	ownErr  atomic.Pointer[error] // the same for the cluster's own topics
+	logged  time.Time             // when the log said last that writes are refused
+}
+
+// New makes a Guard and checks the disk once.
+func New(cfg Config) *Guard {
+	g := &Guard{cfg: cfg, reserve: uint64(cmp.Or(cfg.Reserve, Reserve))}
+	g.ballast = newBallast(cfg.FS, cfg.Clock, cfg.Dir, cmp.Or(cfg.Ballast, defaultBallast), cfg.Logger)
+	g.check()
+	return g
+}
+
+// Writable returns why clients may write nothing at the moment, nil if writes are taken.
+func (g *Guard) Writable() error { return g.Takes(false) }
+
+// Takes returns why writes are refused, nil if they are taken. With internal it is about the
+// cluster's own topics, which may use most of the reserve, and otherwise about clients' writes.
+func (g *Guard) Takes(internal bool) error {
+	e := g.err.Load()
+	if internal {
+		e = g.ownErr.Load()
+	}
+	if e != nil {
+		return *e
+	}
+	return nil
+}
+
+// Room returns an error that matches syscall.ENOSPC if so many bytes more would use up the reserve.
+// Background copies and fetches call it. Compaction sets canWait, which leaves a quarter more free:
+// otherwise the next writes of clients would be refused.
+func (g *Guard) Room(bytes int64, canWait bool) error {
+	keep := g.reserve
+	if canWait {
+		keep += keep / 4
+	}
+	_, free, err := Fuller(g.cfg.FS, g.cfg.Dir, g.cfg.Topics)
+	if err != nil || free >= keep+uint64(bytes) { // if the free space is not known, the write finds out
+		return nil
+	}
+	return fmt.Errorf("%w: %d MiB are free, %d more are needed, and %d are kept in reserve", syscall.ENOSPC, free>>20, bytes>>20+1, keep>>20)
+}
+
+// ReleaseBallast frees the space that the ballast holds back, and says whether there was any. It is
+// for committed entries that find the disk full.
+func (g *Guard) ReleaseBallast() bool { return g.ballast.release() }
+
+// Watch checks the disk until ctx ends, and calls writable after each check that finds enough
+// space.
+func (g *Guard) Watch(ctx context.Context, writable func()) {
+	for clock.Sleep(ctx, g.cfg.Clock, checkInterval) == nil {
+		g.ballast.refill(ctx, g.check(), g.reserve)
+		if g.Writable() == nil {
+			writable()
+		}
+	}
+}
+
+// check decides which writes are taken, and returns the free space, 0 if it is unknown.
+func (g *Guard) check() (free uint64) {
+	free, refusal, own := g.look()
+	refusedBefore, ownBefore := g.Takes(false) != nil, g.Takes(true) != nil
+	log, now := g.cfg.Logger, g.cfg.Clock.Now()
+	switch {
+	case refusal != nil && !refusedBefore:
+		log.Error("refusing writes, and leaving leaderships to nodes with room", "error", refusal)
+		g.logged = now
+	case refusal != nil && now.Sub(g.logged) >= reminderInterval:
+		log.Error("still refusing writes", "error", refusal)
+		g.logged = now
+	case refusal == nil && refusedBefore:
+		log.Info("taking writes again", "free_mib", free>>20)
+	}
+	if own != nil && !ownBefore {
+		log.Error("the reserve is nearly used up: consumer groups and transactions stand still", "error", own)
+	}
+	store(&g.err, refusal)
+	store(&g.ownErr, own)
+	if full := refusal != nil; full != refusedBefore {
+		g.cfg.OnFull(full)
+	}
+	return free
+}
+
+// look returns the free space, and why writes of clients (refusal) and to the cluster's own topics
+// (own) are refused; nil: they are taken.
+func (g *Guard) look() (free uint64, refusal, own error) {
+	cfg := &g.cfg
+	if err := cfg.LogError(); err != nil {
+		refusal = fmt.Errorf("the disk of %s is full: %w", cfg.Dir, err)
+		own = refusal
+	}
+	dir, free, err := Fuller(cfg.FS, cfg.Dir, cfg.Topics)
+	switch {
+	case err != nil:
+		cfg.Logger.Warn("free space of the data directory unknown", "error", err)
+	case free < g.reserve:
+		refusal = fmt.Errorf("the disk of %s is full: %d MiB are free, and %d are kept in reserve; lower the retention of topics, or enlarge the disk",
+			dir, free>>20, g.reserve>>20)
+		if free < g.reserve/ownShare {
+			own = refusal
+		}
+	}
+	return free, refusal, own
+}
+
+// Fuller returns the one of a data directory and its topics whose disk has less free space, and
+// that space in bytes. topics need not exist yet.
+func Fuller(fsys vfs.FS, data, topics string) (dir string, free uint64, err error) {
+	free, err = fsys.FreeSpace(data)
+	if other, err := fsys.FreeSpace(topics); err == nil && other < free {
+		return topics, other, nil
+	}
+	return data, free, err
+}
+
+func store(to *atomic.Pointer[error], err error) {
+	if err == nil {
+		to.Store(nil)
+		return
+	}
+	to.Store(&err)
+}

@@ -1,0 +1,183 @@
+package objformat
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/storage/objstore"
+)
+
+// Newest stands for the newest state in a bucket, where the name of a backup may stand.
+const Newest = "newest"
+
+var backupName = regexp.MustCompile(`^[a-zA-Z0-9][\w-]{0,99}$`)
+
+// CheckBackupName returns an error if no backup can have the name.
+func CheckBackupName(name string) error {
+	if !backupName.MatchString(name) || name == Newest {
+		return fmt.Errorf("a backup can't be named %.120q: use up to 100 letters, digits, '_' and '-', and not the word %s", name, Newest)
+	}
+	return nil
+}
+
+// State says how far a backup has come. The values are the endings of its objects' names.
+type State string
+
+// A backup that is Done stays so, even if a deposed controller adds Failed.
+const (
+	Begun  State = "begun"
+	Failed State = "failed"
+	Done   State = "done"
+	// Kept is only an ending. It sets Backup.Kept.
+	Kept State = "kept"
+)
+
+// Backup describes a backup. The names of its objects have all fields but Note.
+type Backup struct {
+	Name  string    `json:"name"`
+	Began time.Time `json:"began"`
+	State State     `json:"state"`
+	Bytes int64     `json:"bytes"` // of its batches, which it may share with others
+	// Kept says that it is from before a take-over, and that only a user deletes it.
+	Kept bool `json:"kept,omitempty"`
+	// Note says what it waits for, or why it has failed.
+	Note string `json:"note,omitempty"`
+}
+
+// ID tells backups with the same name apart. IDs ascend with Began.
+func (b Backup) ID() string { return fmt.Sprintf("%013d-%s", b.Began.UnixMilli(), b.Name) }
+
+// Key returns the key of the object that gives the backup a state.
+func (b Backup) Key(s State) string {
+	if s == Done {
+		return fmt.Sprintf("%s%s.%s-%d", Backups, b.ID(), s, b.Bytes)
+	}
+	return Backups + b.ID() + "." + string(s)
+}
+
+var backupKey = regexp.MustCompile(`^(\d{13})-([\w-]+)\.(begun|failed|done|kept)-?(\d*)$`)
+
+// ListBackups returns the backups in a bucket, the oldest first, and the keys that deleted ones
+// have left.
+func ListBackups(ctx context.Context, s objstore.Store) (all []Backup, leftovers []string, err error) {
+	err = objstore.Each(ctx, s, Backups, func(name string) error {
+		m := backupKey.FindStringSubmatch(name)
+		if m == nil {
+			return nil
+		}
+		began, _ := strconv.ParseInt(m[1], 10, 64)
+		b := Backup{Name: m[2], Began: time.UnixMilli(began).UTC(), State: State(m[3])}
+		b.Bytes, _ = strconv.ParseInt(m[4], 10, 64)
+		switch last := len(all) - 1; {
+		case b.State == Begun:
+			all = append(all, b)
+		case last < 0 || all[last].ID() != b.ID():
+			leftovers = append(leftovers, Backups+name)
+		case b.State == Kept:
+			all[last].Kept = true
+		case all[last].State == Begun:
+			all[last] = b
+		}
+		return nil
+	})
+	return all, leftovers, err
+}
+
+// DescribeBackups is ListBackups with the reasons of failures.
+func DescribeBackups(ctx context.Context, s objstore.Store) ([]Backup, error) {
+	all, _, err := ListBackups(ctx, s)
+	for i, b := range all {
+		if b.State == Failed {
+			all[i].Note, _ = Get[string](ctx, s, b.Key(Failed)) // It may just have been deleted.
+		} else if b.Kept {
+			all[i].Note = "from before a take-over: it stays until you delete it"
+		}
+	}
+	return all, err
+}
+
+// CheckUsed returns an error that matches ErrNoBackup if a bucket has no claim.
+func CheckUsed(ctx context.Context, s objstore.Store) error {
+	owner, _, err := OwnerOf(ctx, s)
+	if err == nil && owner.Epoch == 0 {
+		err = fmt.Errorf("%w: no cluster has used this bucket and prefix; check the URL", ErrNoBackup)
+	}
+	return err
+}
+
+// ErrNoBackup is matched by the error for a name that no complete backup has.
+var ErrNoBackup = errors.New("nothing to restore")
+
+// ManifestOf returns the manifest of a complete backup, or of Newest.
+func ManifestOf(ctx context.Context, s objstore.Store, name string) (Manifest, error) {
+	if name == Newest {
+		n, err := Highest(ctx, s, Images)
+		if n == 0 {
+			return Manifest{}, cmp.Or(err, fmt.Errorf("%w: no cluster has written to this bucket and prefix", ErrNoBackup))
+		}
+		return Get[Manifest](ctx, s, Images+Numbered(n))
+	}
+	all, _, err := ListBackups(ctx, s)
+	if err == nil && len(all) == 0 {
+		err = CheckUsed(ctx, s)
+	}
+	var others []string
+	for _, b := range slices.Backward(all) {
+		if b.State == Done && b.Name == name {
+			return Get[Manifest](ctx, s, b.Key(Done))
+		} else if b.State == Done && len(others) < 10 {
+			others = append(others, b.Name)
+		}
+	}
+	return Manifest{}, cmp.Or(err, fmt.Errorf("%w: the bucket has no complete backup named %q; the latest are %q", ErrNoBackup, name, others))
+}
+
+// Verify reads and checks every byte that a partition is restored from. The error has a line for
+// each of the first objects that fail.
+func Verify(ctx context.Context, c *Cache, f Folder, pin Pin) error {
+	if pin.Name == "" {
+		return nil
+	}
+	saved, err := Get[Saved](ctx, c.store, f.Key(pin.Name))
+	if err != nil {
+		return err
+	}
+	const most = 10
+	var faults []error
+	err = View{Cache: c, Folder: f, List: &saved.List}.Waiting(ctx).Each(func(o Object) error {
+		if len(faults) == most {
+			return fmt.Errorf("the offsets from %d on were not checked", o.From)
+		}
+		if _, err := Load(ctx, c.store, f, o); err != nil {
+			faults = append(faults, fmt.Errorf("offsets %d to %d: %w", o.From, o.To-1, err))
+		}
+		return nil
+	})
+	return errors.Join(append(faults, err)...)
+}
+
+// Parallel calls do with the numbers below n, at most so many at a time. It begins no call after an
+// error, and returns one of the errors.
+func Parallel(clk clock.Clock, n, most int, do func(i int) error) error {
+	var next atomic.Int64
+	g, errs := clock.Group{Clock: clk}, make([]error, min(n, most))
+	for w := range errs {
+		g.Go(func() {
+			for i := int(next.Add(1)); i <= n; i = int(next.Add(1)) {
+				if errs[w] = do(i - 1); errs[w] != nil {
+					next.Store(int64(n))
+				}
+			}
+		})
+	}
+	g.Wait()
+	return cmp.Or(errs...)
+}

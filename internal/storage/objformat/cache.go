@@ -1,0 +1,255 @@
+package objformat
+
+import (
+	"container/list"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/storage/objstore"
+)
+
+// Cache downloads parts of objects, checks them, and keeps them in a bounded amount of memory. A
+// download goes on when its reader has given up, or a slow store would be asked for ever. It is
+// safe for concurrent use.
+type Cache struct {
+	store  objstore.Store
+	clock  clock.Clock
+	most   int64
+	ctx    context.Context
+	cancel context.CancelFunc
+
+	mu        sync.Mutex
+	parts     map[place]*part
+	order     list.List // of parts; the front is evicted first
+	bytes     int64
+	downloads clock.Group
+	running   int
+	crowd     *Coming // for readers that have found no room
+	failure   error   // of the last download that failed
+	failedAt  time.Time
+}
+
+const (
+	maxDownloads = 64
+	// partOverhead is about the memory of a part without its bytes.
+	partOverhead = 512
+	// claimTime is how long a chunk that has not been read to its end stays. Without it, many
+	// readers would evict each other's chunks before any is read.
+	claimTime = 2 * time.Second
+	// unreadTime is how long reading ahead does not evict such a chunk. Otherwise slow readers of
+	// many partitions would have each chunk downloaded again and again.
+	unreadTime = time.Minute
+	// failureTime is how long readers get the error of a download, before it is tried again.
+	failureTime = time.Second
+	// proofTime is for how long a download shows that its object exists.
+	proofTime = 10 * time.Second
+	// crowdPause is how long a reader waits that has found no room.
+	crowdPause = 20 * time.Millisecond
+)
+
+// request asks for bytes of an object.
+type request struct {
+	place
+	size   int64
+	decode func([]byte) (any, error) // checks them
+	claims bool                      // see claimTime
+	ahead  bool                      // no reader needs them yet
+	proof  bool                      // see proofTime
+}
+
+// place is a position in an object.
+type place struct {
+	folder Folder
+	object Object
+	from   int64
+}
+
+type part struct {
+	place
+	cost   int64
+	at     *list.Element
+	coming *Coming // nil once the download has ended
+	value  any
+	err    error
+	until  time.Time // the end of claimTime or failureTime
+	came   time.Time
+}
+
+// errNoRoom ends reading ahead.
+var errNoRoom = errors.New("the cache is full")
+
+// NewCache returns a cache of so many bytes. A part that is larger still passes through it.
+func NewCache(s objstore.Store, clk clock.Clock, bytes int64) *Cache {
+	c := &Cache{store: s, clock: clk, most: bytes, parts: map[place]*part{}, downloads: clock.Group{Clock: clk}}
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	return c
+}
+
+// Store returns the store behind the cache.
+func (c *Cache) Store() objstore.Store { return c.store }
+
+// Close ends the downloads, and waits for them.
+func (c *Cache) Close() {
+	c.mu.Lock()
+	c.cancel()
+	c.mu.Unlock()
+	c.downloads.Wait()
+}
+
+// Failure returns the error of a download that has failed within the time d, or nil.
+func (c *Cache) Failure(d time.Duration) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.clock.Now().Sub(c.failedAt) > d {
+		return nil
+	}
+	return c.failure
+}
+
+// try returns the decoded bytes, or a *Coming after it has begun their download.
+func (c *Cache) try(r request) (any, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now, p := c.clock.Now(), c.parts[r.place]
+	switch {
+	case p == nil:
+		return nil, c.download(r, now)
+	case p.coming != nil:
+		return nil, p.coming
+	case p.err != nil && now.After(p.until), r.proof && now.Sub(p.came) > proofTime:
+		c.evict(p)
+		return nil, c.download(r, now)
+	}
+	c.order.MoveToBack(p.at)
+	return p.value, p.err
+}
+
+// download begins one if there is room. Reading ahead leaves half of the room to others. mu is
+// held.
+func (c *Cache) download(r request, now time.Time) error {
+	if err := c.ctx.Err(); err != nil {
+		return err
+	}
+	p := &part{place: r.place, cost: r.size + partOverhead, coming: &Coming{}}
+	if !r.claims {
+		p.cost += 3 * r.size // Varints grow when they are decoded.
+	}
+	bytes, downloads := c.most, maxDownloads
+	if r.ahead {
+		bytes, downloads, now = bytes/2, downloads/2, now.Add(-unreadTime)
+	}
+	if c.running >= downloads || !c.shrink(bytes-min(p.cost, c.most/2), now) {
+		if r.ahead {
+			return errNoRoom
+		}
+		if c.crowd == nil || c.crowd.Ended() {
+			c.crowd = &Coming{}
+			c.clock.AfterFunc(crowdPause, c.crowd.end)
+		}
+		return c.crowd
+	}
+	p.at = c.order.PushBack(p)
+	c.parts[p.place], c.bytes, c.running = p, c.bytes+p.cost, c.running+1
+	c.downloads.Go(func() {
+		value, err := get(c.ctx, c.store, r.folder.Key(r.object.Name()), r)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if now := c.clock.Now(); err != nil {
+			c.bytes, p.cost = c.bytes-p.cost+partOverhead, partOverhead
+			p.until, c.failure, c.failedAt = now.Add(failureTime), err, now
+		} else if r.claims {
+			p.until = now.Add(claimTime)
+		}
+		p.came = c.clock.Now()
+		p.coming.end()
+		p.value, p.err, p.coming, c.running = value, err, nil, c.running-1
+	})
+	return p.coming
+}
+
+// shrink evicts parts until at most so many bytes are left. If that is not possible, it evicts
+// nothing and returns false. mu is held.
+func (c *Cache) shrink(bytes int64, now time.Time) bool {
+	var victims []*part
+	for e, left := c.order.Front(), c.bytes; left > bytes; e = e.Next() {
+		if e == nil {
+			return false
+		}
+		if p := e.Value.(*part); p.coming == nil && now.After(p.until) {
+			victims, left = append(victims, p), left-p.cost
+		}
+	}
+	for _, p := range victims {
+		c.evict(p)
+	}
+	return true
+}
+
+func (c *Cache) evict(p *part) {
+	c.order.Remove(p.at)
+	delete(c.parts, p.place)
+	c.bytes -= p.cost
+}
+
+// passed lets a chunk be evicted first, because its reader is done with it.
+func (c *Cache) passed(r request) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p := c.parts[r.place]; p != nil {
+		p.until = time.Time{}
+		c.order.MoveToFront(p.at)
+	}
+}
+
+// Coming is the error of a read whose bytes are on their way. The reader tries again later.
+type Coming struct {
+	mu      sync.Mutex
+	ended   bool
+	waiters []chan<- struct{}
+}
+
+// maxWaiters bounds the waiters of a download. The oldest have most likely given up.
+const maxWaiters = 256
+
+// Error implements error.
+func (*Coming) Error() string { return "the records are on their way from the bucket" }
+
+// Ended reports whether the read is worth another try.
+func (c *Coming) Ended() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.ended
+}
+
+// Notify sends to ch, which must have a buffer, when the wait ends or if it has ended. A waiter may
+// be dropped for later ones, so its wait needs a bound.
+func (c *Coming) Notify(ch chan<- struct{}) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ended {
+		Signal(ch)
+	} else if !slices.Contains(c.waiters, ch) {
+		c.waiters = append(slices.Delete(c.waiters, 0, len(c.waiters)/maxWaiters), ch)
+	}
+}
+
+func (c *Coming) end() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, ch := range c.waiters {
+		Signal(ch)
+	}
+	c.ended, c.waiters = true, nil
+}
+
+// Signal sends to a channel unless its buffer is full.
+func Signal(ch chan<- struct{}) {
+	select {
+	case ch <- struct{}{}:
+	default:
+	}
+}

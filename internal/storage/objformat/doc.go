@@ -1,0 +1,20 @@
+// Package objformat defines what a cluster keeps in its bucket, and reads it. It needs no node, so the
+// command line uses it too. docs/internals/bucket.md gives the rules for writing and deleting.
+//
+//	owner/EPOCH-CLUSTER         the cluster with the highest epoch may write (Owner)
+//	owner/run-EPOCH-DIR-NONCE   the process that runs on a data directory (Owner.Runs)
+//	owner/copied-EPOCH          two processes have run on one, or its copy, so none may write
+//	images/NUMBER               the metadata, for a restore without a backup (Manifest)
+//	backups/ID.begun            a backup exists while this does (Backup)
+//	backups/ID.done-BYTES       its Manifest; ID.failed has the reason in its place
+//	backups/ID.kept             no schedule deletes it
+//	deleted/TOPIC               a deleted topic, until its objects go (Deleted)
+//	topics/TOPIC/PARTITION/     a Folder:
+//	  records/FROM-TO-…         batches and their index (Object)
+//	  pages/FROM-TO-…           older entries of a List
+//	  lists/VERSION             a committed List (Saved)
+//	  pins/ID.VERSION           the same, for a backup
+//
+// Every read is checked against a sum that is kept elsewhere: a list has the CRCs of its pages and
+// indexes, and an index has the sums of its batches.
+package objformat

@@ -1,0 +1,182 @@
+package objformat
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/storage/segment/seal"
+)
+
+// View reads the objects of one list. Its methods return a *Coming unless all that they need is in
+// the cache; see Waiting.
+type View struct {
+	Cache  *Cache
+	Folder Folder
+	List   *List
+
+	ctx          context.Context // nil unless it waits
+	ahead, proof bool            // as in a request
+}
+
+// Waiting returns a view whose methods wait for downloads, as long as ctx allows.
+func (v View) Waiting(ctx context.Context) View {
+	v.ctx = ctx
+	return v
+}
+
+func (v View) get(r request) (any, error) {
+	for r.ahead, r.proof = v.ahead, v.proof; ; {
+		value, err := v.Cache.try(r)
+		coming, ok := err.(*Coming)
+		if !ok || v.ctx == nil {
+			return value, err
+		}
+		ended := make(chan struct{}, 1)
+		coming.Notify(ended)
+		again, stop := clock.After(v.Cache.clock, failureTime/2)
+		clock.Select(v.Cache.clock, ended, again, v.ctx.Done())
+		if stop(); v.ctx.Err() != nil {
+			return nil, fmt.Errorf("waiting for the bucket: %w", v.ctx.Err())
+		}
+	}
+}
+
+func (v View) page(o Object) ([]Object, error) {
+	return as[[]Object](v.get(request{place: place{v.Folder, o, 0}, size: o.TailBytes, decode: o.decodeTail}))
+}
+
+func (v View) index(o Object) (*index, error) {
+	return as[*index](v.get(request{place: place{v.Folder, o, o.Bytes}, size: o.TailBytes, decode: o.decodeTail}))
+}
+
+// find returns the first object with records that wanted accepts. wanted sees the entries in order:
+// each page, and its entries only if it has accepted it. Without such an object, ok is false.
+func (v View) find(entries []Object, wanted func(Object) bool) (o Object, ok bool, err error) {
+	for _, o := range entries {
+		if !wanted(o) {
+			continue
+		}
+		if o.Level == 0 {
+			return o, true, nil
+		}
+		below, err := v.page(o)
+		if err == nil {
+			o, ok, err = v.find(below, wanted)
+		}
+		if ok || err != nil {
+			return o, ok, err
+		}
+	}
+	return o, false, nil
+}
+
+// At returns the object with an offset. If a page can't be read, it returns that with the error.
+func (v View) At(offset int64) (Object, error) {
+	o, ok, err := v.find(v.List.Objects, func(o Object) bool { return o.From <= offset && offset < o.To })
+	if !ok && err == nil {
+		err = fmt.Errorf("the bucket has the offsets [%d, %d), and not %d", v.List.Start, v.List.End, offset)
+	}
+	return o, err
+}
+
+// Each calls visit with the listed objects that have records, in order, until it returns an error.
+func (v View) Each(visit func(Object) error) error {
+	for at := v.List.Start; at < v.List.End; {
+		o, err := v.At(at)
+		if err == nil {
+			err = visit(o)
+		}
+		if at = o.To; err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// probes is how many objects Present asks for at a time.
+const probes = 8
+
+// Present returns how far the bucket has the listed offsets [from, to), and why it is not further.
+// An object counts if its index and its pages have just been read.
+func (v View) Present(from, to int64) (end int64, err error) {
+	end, v.proof = max(from, v.List.Start), true
+	for at, asked := end, 0; at < to && asked < probes; {
+		o, failed := v.At(at)
+		if failed != nil {
+			return end, cmp.Or(err, failed)
+		}
+		_, failed = v.index(o)
+		if at, err = o.To, cmp.Or(err, failed); err == nil {
+			end = at
+		} else {
+			asked++
+		}
+	}
+	return min(end, to), err
+}
+
+// Names reports whether the list needs an object or a page, of which only the name is known.
+func (v View) Names(x Object) (named bool, err error) {
+	if x.To > v.List.Start {
+		_, _, err = v.find(v.List.Objects, func(o Object) bool {
+			covers := o.From <= x.From && x.To <= o.To
+			named = named || o.Nonce == x.Nonce && o.Name() == x.Name()
+			return covers && o.Level > x.Level
+		})
+	}
+	return named, err
+}
+
+// Trimmed returns the list without the offsets below start.
+func (v View) Trimmed(start int64) (List, error) {
+	l := *v.List
+	switch {
+	case start <= l.Start:
+		return l, nil
+	case start >= l.End:
+		return l.Emptied(start), nil
+	}
+	l.Objects = slices.DeleteFunc(slices.Clone(l.Objects), func(o Object) bool { return o.To <= start })
+	l.Start, l.Dropped, l.Epochs = start, 0, l.Epochs.From(start)
+	_, _, err := v.find(l.Objects, func(o Object) bool {
+		if o.To <= start {
+			l.Dropped += o.Bytes
+		}
+		return o.To > start
+	})
+	return l, err
+}
+
+// Retained returns the log start that retention asks for. The oldest objects go while they are
+// older than a time, in ms since 1970, or while the later ones have at least so many bytes. With an
+// error it returns how far it has come.
+func (v View) Retained(since, bytes int64) (start int64, err error) {
+	start, rest := v.List.Start, summary(v.List.Objects).Bytes
+	_, _, err = v.find(v.List.Objects, func(o Object) bool {
+		goes := o.To <= start || o.Aged < since || rest-o.Bytes >= bytes
+		if goes {
+			start, rest = max(start, o.To), rest-o.Bytes
+		}
+		return !goes
+	})
+	return start, err
+}
+
+// Unmarked returns the aborted transactions that have listed records, and no listed marker.
+func (v View) Unmarked() ([]seal.Aborted, error) {
+	if v.List.Start == v.List.End {
+		return nil, nil
+	}
+	o, err := v.At(v.List.End - 1)
+	if err != nil {
+		return nil, err
+	}
+	x, err := v.index(o)
+	if err != nil {
+		return nil, err
+	}
+	return x.overlapping(o.To, o.To), nil
+}

@@ -1,0 +1,59 @@
+// Package objstore stores objects in S3, Google Cloud Storage, Azure Blob Storage or a directory.
+//
+// It needs little of a store: an object appears whole or not at all, and reads and listings show
+// every write that has been answered. There are no conditional writes and no multipart uploads.
+package objstore
+
+import (
+	"context"
+	"errors"
+)
+
+// Store holds objects below one prefix. Keys consist of ASCII letters, digits and "._-/".
+// Implementations are safe for concurrent use.
+type Store interface {
+	// Put stores an object durably, and keeps no reference to data. After an error the object may
+	// appear nevertheless, also later.
+	Put(ctx context.Context, key string, data []byte) error
+	// Get returns size bytes of an object from a position on. With size Whole it returns all bytes.
+	Get(ctx context.Context, key string, from, size int64) ([]byte, error)
+	// Delete removes an object. It is no error if there is none.
+	Delete(ctx context.Context, key string) error
+	// List returns a page of the names in a folder, ascending. The folder and the names of folders
+	// in it end with a slash. page is empty for the first one, and next is empty after the last.
+	List(ctx context.Context, folder, page string) (names []string, next string, err error)
+}
+
+// Whole is the size with which Get returns a whole object.
+const Whole = -1
+
+var (
+	// ErrMissing says that the bucket exists, and lacks the object.
+	ErrMissing = errors.New("the object does not exist")
+	// ErrBusy says that the store asks for fewer requests.
+	ErrBusy = errors.New("the store throttles requests")
+	// ErrRefused says that a request fails until a person changes something.
+	ErrRefused = errors.New("the store refuses the request")
+)
+
+// Each calls visit with the names in a folder, ascending, until it returns an error.
+func Each(ctx context.Context, s Store, folder string, visit func(name string) error) error {
+	for page := ""; ; {
+		names, next, err := s.List(ctx, folder, page)
+		for i := 0; i < len(names) && err == nil; i++ {
+			err = visit(names[i])
+		}
+		if page = next; err != nil || page == "" {
+			return err
+		}
+	}
+}
+
+// Names returns all names in a small folder, ascending.
+func Names(ctx context.Context, s Store, folder string) (all []string, err error) {
+	err = Each(ctx, s, folder, func(name string) error {
+		all = append(all, name)
+		return nil
+	})
+	return all, err
+}

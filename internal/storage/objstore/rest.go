@@ -1,0 +1,200 @@
+package objstore
+
+import (
+	"cmp"
+	"context"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// rest is a Store behind HTTP. The vendors' protocols differ only in a dialect.
+type rest struct {
+	client *http.Client
+	base   string // the bucket's URL
+	prefix string // empty, or with a slash at its end
+	dialect
+}
+
+type dialect interface {
+	// describe adds the headers of an upload, with a checksum that the store compares.
+	describe(h http.Header, data []byte)
+	// paging returns the parameters that ask for a page of a listing.
+	paging(page string) url.Values
+	// sign authorizes a request that is complete otherwise.
+	sign(req *http.Request) error
+}
+
+// maxObject bounds the bytes of an answer.
+const maxObject = 1 << 30
+
+func newREST(prefix string) *rest {
+	return &rest{prefix: prefix, client: &http.Client{
+		Transport: &http.Transport{
+			Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: 10 * time.Second}).DialContext, TLSHandshakeTimeout: 10 * time.Second,
+			MaxIdleConnsPerHost: 32, IdleConnTimeout: 15 * time.Second, DisableCompression: true,
+		},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}}
+}
+
+// Close ends the idle connections.
+func (r *rest) Close() error {
+	r.client.CloseIdleConnections()
+	return nil
+}
+
+// Put implements Store.
+func (r *rest) Put(ctx context.Context, key string, data []byte) error {
+	h := http.Header{}
+	r.describe(h, data)
+	_, err := r.do(ctx, http.MethodPut, "/"+r.prefix+key, h, data)
+	return err
+}
+
+// Get implements Store.
+func (r *rest) Get(ctx context.Context, key string, from, size int64) ([]byte, error) {
+	h := http.Header{}
+	if size != Whole {
+		h.Set("Range", fmt.Sprintf("bytes=%d-%d", from, from+size-1))
+	}
+	return r.do(ctx, http.MethodGet, "/"+r.prefix+key, h, nil)
+}
+
+// Delete implements Store.
+func (r *rest) Delete(ctx context.Context, key string) error {
+	if _, err := r.do(ctx, http.MethodDelete, "/"+r.prefix+key, http.Header{}, nil); !errors.Is(err, ErrMissing) {
+		return err
+	}
+	return nil
+}
+
+// List implements Store.
+func (r *rest) List(ctx context.Context, folder, page string) (names []string, next string, err error) {
+	q := r.paging(page)
+	q.Set("prefix", r.prefix+folder)
+	q.Set("delimiter", "/")
+	body, err := r.do(ctx, http.MethodGet, "?"+q.Encode(), http.Header{}, nil)
+	if err != nil {
+		return nil, "", err
+	}
+	var got struct {
+		XMLName                           xml.Name
+		Keys                              []string `xml:"Contents>Key"`
+		Prefixes                          []string `xml:"CommonPrefixes>Prefix"`
+		Blobs                             []string `xml:"Blobs>Blob>Name"`
+		BlobPrefixes                      []string `xml:"Blobs>BlobPrefix>Name"`
+		NextContinuationToken, NextMarker string
+		IsTruncated                       bool
+	}
+	err = xml.Unmarshal(body, &got)
+	next = cmp.Or(got.NextContinuationToken, got.NextMarker)
+	if kind := got.XMLName.Local; err != nil || kind != "ListBucketResult" && kind != "EnumerationResults" || got.IsTruncated && next == "" {
+		return nil, "", fmt.Errorf("%s answers with no listing of a bucket: check the endpoint", r.base)
+	}
+	for _, key := range slices.Concat(got.Keys, got.Prefixes, got.Blobs, got.BlobPrefixes) {
+		if name, ok := strings.CutPrefix(key, r.prefix+folder); ok && name != "" {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names, next, nil
+}
+
+// do sends one request, and returns the body of a successful answer.
+func (r *rest) do(ctx context.Context, method, path string, h http.Header, data []byte) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, method, r.base+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	if req.Header = h; len(data) > 0 {
+		body := &loan{data: data}
+		defer body.Close()
+		req.Body, req.ContentLength = body, int64(len(data))
+	}
+	if err := r.sign(req); err != nil {
+		return nil, err
+	}
+	resp, err := r.client.Do(req)
+	if err != nil {
+		return nil, fmt.Errorf("no answer from %s: %w", r.base, errors.Unwrap(err)) // The whole URL may have a token.
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode/100 != 2 {
+		return nil, explain(resp)
+	}
+	if resp.ContentLength < 0 || resp.ContentLength > maxObject {
+		return io.ReadAll(io.LimitReader(resp.Body, maxObject))
+	}
+	body := make([]byte, resp.ContentLength)
+	_, err = io.ReadFull(resp.Body, body)
+	return body, err
+}
+
+// loan is a request's body that is not read after Close. The transport may go on reading after an
+// early answer, when the caller uses the memory again.
+type loan struct {
+	mu   sync.Mutex
+	data []byte
+}
+
+func (l *loan) Read(b []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.data) == 0 {
+		return 0, io.EOF
+	}
+	n := copy(b, l.data)
+	l.data = l.data[n:]
+	return n, nil
+}
+
+func (l *loan) Close() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.data = nil
+	return nil
+}
+
+// maxSkew is the difference of clocks from which on a refusal is blamed on it. Stores allow 15
+// minutes.
+const maxSkew = 10 * time.Minute
+
+// explain turns an answer that is no success into an error with a remedy.
+func explain(resp *http.Response) error {
+	var e struct{ Code, Message, Region string }
+	_ = xml.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(&e) // The status is enough.
+	message, _, _ := strings.Cut(e.Message, "\n")
+	said := strings.TrimSpace(fmt.Sprintf("%d %.60s %.200s", resp.StatusCode, cmp.Or(e.Code, http.StatusText(resp.StatusCode)), message))
+	theirs, noDate := http.ParseTime(resp.Header.Get("Date"))
+	remedy := "check the URL"
+	switch status := resp.StatusCode; {
+	case e.Code == "NoSuchKey", e.Code == "BlobNotFound":
+		return ErrMissing
+	case status == http.StatusTooManyRequests, status == http.StatusServiceUnavailable:
+		return fmt.Errorf("%w (%s)", ErrBusy, said)
+	case status == http.StatusInsufficientStorage, strings.Contains(e.Code, "Quota"):
+		remedy = "the bucket is full: enlarge it"
+	case status >= 500, status == http.StatusRequestTimeout, e.Code == "RequestTimeout", e.Code == "BadDigest", e.Code == "Md5Mismatch":
+		return fmt.Errorf("the store has failed (%s)", said)
+	case status == http.StatusRequestedRangeNotSatisfiable:
+		remedy = "the object is shorter than it was written"
+	case status == http.StatusNotFound:
+		remedy = "the bucket does not exist: create it, or check its name"
+	case e.Code == "RequestTimeTooSkewed", noDate == nil && time.Since(theirs).Abs() > maxSkew:
+		remedy = "this machine's clock differs from the store's: set it"
+	case status == http.StatusMovedPermanently, e.Code == "AuthorizationHeaderMalformed":
+		remedy = fmt.Sprintf("the region is wrong: put region=%.40s into the URL", cmp.Or(e.Region, resp.Header.Get("X-Amz-Bucket-Region"), "REGION"))
+	case status == http.StatusForbidden, status == http.StatusUnauthorized:
+		remedy = "check the keys, and their rights to get, put, delete and list below the prefix"
+	}
+	return fmt.Errorf("%w (%s): %s", ErrRefused, said, remedy)
+}

@@ -1,0 +1,103 @@
+package objstore
+
+import (
+	"cmp"
+	"crypto/md5"
+	"encoding/base64"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/signer"
+)
+
+// s3 is the dialect of S3, and of Google's XML API with HMAC keys.
+type s3 struct {
+	region string
+	google bool
+	keys   func() (credentials.Value, error)
+}
+
+// identityTimeout bounds a request for the credentials of an instance.
+const identityTimeout = 10 * time.Second
+
+func (r *rest) speakS3(name string, q url.Values, google bool) error {
+	d := &s3{google: google, region: cmp.Or(q.Get("region"), os.Getenv("AWS_REGION"), "us-east-1")}
+	r.dialect = d
+	switch {
+	case google:
+		d.region, r.base = "auto", cmp.Or(r.base, "https://storage.googleapis.com/"+name)
+	case !bucketName.MatchString(d.region):
+		return fmt.Errorf("%q is no region", d.region)
+	case strings.Contains(name, "."): // Amazon's certificates do not cover such a host.
+		r.base = cmp.Or(r.base, "https://s3."+d.region+".amazonaws.com/"+name)
+	default:
+		r.base = cmp.Or(r.base, "https://"+name+".s3."+d.region+".amazonaws.com")
+	}
+	switch source := q.Get("credentials"); {
+	case source != ofInstance:
+		d.keys = func() (credentials.Value, error) { return staticKeys(source) }
+		_, err := d.keys()
+		return err
+	case google:
+		return errors.New("gs: takes HMAC keys only, not credentials=instance")
+	}
+	identity := credentials.New(&credentials.IAM{
+		Client: &http.Client{Transport: r.client.Transport, Timeout: identityTimeout},
+		Region: d.region, Endpoint: os.Getenv("AWS_EC2_METADATA_SERVICE_ENDPOINT"),
+	})
+	d.keys = func() (credentials.Value, error) { return identity.GetWithContext(nil) }
+	return nil
+}
+
+func staticKeys(file string) (v credentials.Value, err error) {
+	get, err := variables(file)
+	if err != nil {
+		return v, err
+	}
+	v.AccessKeyID, v.SecretAccessKey, v.SessionToken = get("AWS_ACCESS_KEY_ID"), get("AWS_SECRET_ACCESS_KEY"), get("AWS_SESSION_TOKEN")
+	if v.AccessKeyID == "" || v.SecretAccessKey == "" {
+		err = fmt.Errorf("%w; on AWS, credentials=instance takes the role of the machine or pod", noKeys("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"))
+	}
+	return v, err
+}
+
+func (d *s3) describe(h http.Header, data []byte) {
+	if d.google {
+		setMD5(h, data)
+		return
+	}
+	sum := binary.BigEndian.AppendUint32(nil, crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)))
+	h.Set("X-Amz-Checksum-Crc32c", base64.StdEncoding.EncodeToString(sum))
+}
+
+func setMD5(h http.Header, data []byte) {
+	sum := md5.Sum(data)
+	h.Set("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
+}
+
+func (d *s3) paging(page string) url.Values {
+	q := url.Values{"list-type": {"2"}}
+	if page != "" {
+		q.Set("continuation-token", page)
+	}
+	return q
+}
+
+func (d *s3) sign(req *http.Request) error {
+	v, err := d.keys()
+	if err != nil {
+		return fmt.Errorf("getting credentials: %w", err)
+	}
+	req.URL.Path = cmp.Or(req.URL.Path, "/")
+	req.Header.Set("X-Amz-Content-Sha256", "UNSIGNED-PAYLOAD") // The signature covers the checksum.
+	*req = *signer.SignV4(*req, v.AccessKeyID, v.SecretAccessKey, v.SessionToken, d.region)
+	return nil
+}

@@ -1,0 +1,85 @@
+package segment
+
+import (
+	"math"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// Cleanable is the part of a log that can be compacted now.
+type Cleanable struct {
+	From, To     int64 // the dirty offsets that a pass would cover
+	Dirty, Clean int64 // bytes of [From, To), and below From
+	// DeleteAt is that of manifest.Cleaning. It is -1 while a pass would not reach the end of the
+	// clean part, because that pass would forget the tombstones beyond its own end.
+	DeleteAt int64
+	// Oldest is the timestamp of the first batch of the first dirty segment below To, or -1. If the
+	// batch has none, or one in the future, the segment's last append counts.
+	Oldest int64
+}
+
+// Ratio returns the dirty share of the bytes, for min.cleanable.dirty.ratio.
+func (c Cleanable) Ratio() float64 { return float64(c.Dirty) / float64(max(c.Dirty+c.Clean, 1)) }
+
+// stall says that a batch with unreadable records holds Cleaning.Clean back, although passes have
+// come further. It is not stored, because a node may have the memory for the batch after a restart.
+type stall struct {
+	passed int64 // how far passes have come
+	unread int64 // the offset of the batch
+}
+
+var noStall = stall{unread: math.MaxInt64}
+
+// Cleanable returns the part of the log that can be compacted: closed segments that end at or below
+// limit, and hold no record younger than minLag. It reads no file.
+func (l *Log) Cleanable(limit int64, now time.Time, minLag time.Duration) Cleanable {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	able, _ := l.cleanableLocked(limit, now, minLag)
+	return able
+}
+
+// cleanableLocked also returns the stall that is in force. Once its batch is deleted, the keys from
+// Cleaning.Clean on are compared again.
+func (l *Log) cleanableLocked(limit int64, now time.Time, minLag time.Duration) (Cleanable, stall) {
+	c, base, held := l.head.Cleaning, l.head.Start, noStall
+	if len(l.segs) > 0 {
+		base = l.segs[0].row.Base
+	}
+	if l.stall.passed > c.Clean && l.stall.unread >= base {
+		held = l.stall
+	}
+	able := Cleanable{From: max(c.Clean, base, held.passed), To: base, DeleteAt: c.DeleteAt, Oldest: record.NoTimestamp}
+	for _, s := range l.segs {
+		row := &s.row
+		if !row.Closed || s.unsealed != nil || row.End.Offset > limit || minLag > 0 && row.End.Pos > 0 && s.time() > now.Add(-minLag).UnixMilli() {
+			break
+		}
+		if able.To = row.End.Offset; able.To <= able.From {
+			able.Clean += row.End.Pos
+			continue
+		}
+		if able.Dirty == 0 && row.End.Pos > 0 {
+			if able.Oldest = row.First; row.First < 0 || row.First > now.UnixMilli() {
+				able.Oldest = row.Written
+			}
+		}
+		able.Dirty += row.End.Pos
+	}
+	if able.To < able.From {
+		able.From, able.DeleteAt = able.To, -1
+	}
+	return able, held
+}
+
+// ForgetHorizon resets Cleaning.Horizon unless it is above cleaned, the offset below which all
+// replicas have removed the deleted records.
+func (l *Log) ForgetHorizon(cleaned int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c := &l.head.Cleaning; c.Horizon > 0 && c.Horizon <= cleaned {
+		c.Horizon = 0
+		l.env.Changed()
+	}
+}

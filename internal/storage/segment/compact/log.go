@@ -1,0 +1,78 @@
+// Package compact removes the records of a log that newer ones with the same key replace, by
+// Kafka's rules (LogCleaner, Cleaner). It decides which records stay. The files belong to a Log.
+//
+// A pass has two phases:
+//
+//  1. It reads the dirty part of the log and notes the latest offset of each key, as far as memory
+//     allows.
+//  2. It rewrites every segment below the offset that it has reached, without the records that are
+//     not the latest of their key. Offsets never change.
+//
+// A tombstone that is the latest record of its key stays until the delete horizon of its batch. The
+// first pass that meets the tombstone sets the horizon (KIP-534).
+//
+// Transactions that end below the pass's limit are known to be committed or aborted
+// (transactions.go).
+package compact
+
+import "github.com/chronik-go/chronik/internal/storage/record"
+
+// Segment describes a sealed segment with the offsets [Base, End).
+type Segment struct {
+	Base, End int64
+	Size      int64 // bytes
+}
+
+// Aborted is an aborted transaction.
+type Aborted struct {
+	ProducerID  int64
+	First, Last int64 // offsets of its first record and of its marker
+}
+
+// Log is a log as one pass sees it. Segments are named by their index in Sealed.
+type Log interface {
+	// Sealed returns the segments that may be compacted, from the log's start on.
+	Sealed() []Segment
+	// Deleted returns how many of them, from the first on, retention has deleted since. It is 0
+	// if that can't be the cause of err.
+	Deleted(err error) int
+	// Open begins to read a segment, and returns the aborted transactions with records in it,
+	// ascending by Last.
+	Open(segment int) ([]Aborted, error)
+	// Next returns the next batch of that segment, completely checked, or nil at its end. The batch
+	// is valid until the next call.
+	Next() (record.Header, []byte, error)
+	// Newest returns the largest timestamp in a batch.
+	Newest(h record.Header, b []byte) int64
+	// Unreadable reports a batch whose records can't be read, and returns the time that counts for
+	// it.
+	Unreadable(h record.Header, err error) int64
+
+	// Replace begins the file that takes the place of a segment. The one before has ended.
+	Replace(segment int) Replacement
+	// Cleaned notes that all keys below an offset were compared, except those of
+	// unreadable batches. No such batch begins below the offset unread. deleteAt is when, in ms
+	// since 1970, the tombstones that were kept may all be removed; -1 if there is none.
+	Cleaned(below, unread, deleteAt int64) error
+	// Traffic returns the bytes that were read and written for the pass so far.
+	Traffic() (read, written int64)
+}
+
+// Replacement is a file that is being made from one segment, or from several in a row. Nothing is
+// written as long as it is equal to its only source.
+type Replacement interface {
+	// Add appends the remains of the next batch, which may be empty. newest is the largest
+	// timestamp in them, and changed says that they differ from the batch.
+	Add(b []byte, newest int64, changed bool) error
+	// Extend makes the next segment a source too, if it certainly fits.
+	Extend() bool
+	// Behind says that the file has ceased to be equal to its source, and lacks the equal part.
+	// CatchUp copies a piece of that part.
+	Behind() bool
+	CatchUp() error
+	// Commit puts the file in the place of its sources, atomically, unless it is equal.
+	// Batches may be missing below the offset holes afterwards.
+	Commit(holes int64) (size int64, swapped bool, err error)
+	// Drop removes a file that was not committed.
+	Drop()
+}

@@ -1,0 +1,303 @@
+package compact
+
+import (
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// Options are the rules and the resources of a pass.
+type Options struct {
+	// Only segments are compacted that end at or below Limit, and hold no record younger than
+	// MinLag. Limit must not be above the last stable offset.
+	Limit  int64
+	MinLag time.Duration
+	Now    time.Time
+	// DeleteRetention is how long a tombstone stays after the first pass that meets it, and a
+	// transaction's marker after the pass that removes the last of its batches.
+	DeleteRetention time.Duration
+	// KeepTombstones is an offset. Tombstones and markers at or above it stay, because another
+	// replica may still hold the records that they deleted.
+	KeepTombstones int64
+	// Map is the memory for keys. The pass uses it until it ends.
+	Map *OffsetMap
+	// MaxInflated bounds the decompressed size of a batch in bytes. A larger batch stays as it is,
+	// and so does one whose records can't be read.
+	MaxInflated int
+	// KeepBatch reports whether a batch must stay, without records, although none of them survives;
+	// nil keeps none.
+	KeepBatch func(h record.Header) bool
+}
+
+// Progress counts the work of a pass so far.
+type Progress struct {
+	Read, Written int64 // bytes
+	Before, After int64 // bytes of the segments that were processed, and of those that replace them
+	Keys          int   // in the map
+	Records       int64 // removed, tombstones included
+	Tombstones    int64 // removed
+	Markers       int64 // of transactions, removed
+	Opaque        int64 // batches whose records could not be read
+	Segments      int   // processed
+	Swaps         int   // files that replaced others
+	To            int64 // keys below this offset were looked up
+	// Waits is the lowest Options.KeepTombstones with which a later pass can remove a tombstone or
+	// marker that this pass kept.
+	Waits int64
+}
+
+// Pass is a pass over a log that is under way. It is not safe for concurrent use; the log may be
+// appended to, read and flushed meanwhile.
+type Pass struct {
+	log     Log
+	options Options
+
+	from, end int64        // keys of the records in [from, end) are in the map
+	full      bool         // the map is full
+	waiting   []waitingKey // of the batch that is being read, not yet in the map
+
+	sources []Segment // the segments to rewrite: also clean ones, because newer records may replace theirs
+	holes   int64     // where the last of them ends: below, batches may be missing afterwards
+	current int       // index of the segment that is being read
+	reading bool      // its first batch has been asked for
+	txns    transactions
+	out     Replacement // nil in the first phase
+	first   int         // index of the first segment that out replaces
+	hurried bool        // retention was faster than a merge of segments, so no more are merged
+	// unread is the offset of the first batch that could not be read or written again, or MaxInt64.
+	// Consumers may be able to read it, so the later tombstones stay, and get no delete horizon.
+	unread       int64
+	unreadBefore int64 // by earlier passes
+
+	state    func() error // does the next piece of work
+	done     Progress
+	deleteAt int64 // for Log.Cleaned
+}
+
+// maxWaiting is how many keys may wait for the end of their batch: 96 KiB.
+const maxWaiting = 4 << 10
+
+type waitingKey struct {
+	hash   KeyHash
+	offset int64
+}
+
+// errDone is returned by the last piece of work of a pass.
+var errDone = errors.New("cleaned")
+
+// Begin begins a pass over a log whose dirty part is the offsets [from, to). Only Step changes the
+// log. The caller has reset o.Map. unread is the first batch from which earlier passes could not
+// remove the records that keys below from replace, or MaxInt64. This pass lacks those keys, so it
+// may find nothing wrong with that batch.
+func Begin(l Log, from, to, unread int64, o Options) *Pass {
+	c := &Pass{log: l, options: o, from: from, end: to, holes: to, unreadBefore: unread, sources: l.Sealed()}
+	c.state = c.mapKeys
+	for c.current < len(c.sources) && c.sources[c.current].End <= c.from { // the first phase reads the dirty part only
+		c.current++
+	}
+	return c
+}
+
+// Step reads and writes about max bytes, or puts one file in the place of others, and reports
+// whether the pass is done. Errors are those of the Log. After an error call Abort.
+func (c *Pass) Step(max int64) (done bool, err error) {
+	until := c.done.Read + c.done.Written + max
+	for c.done.Read+c.done.Written < until && err == nil {
+		swaps := c.done.Swaps
+		if err = c.state(); err != nil {
+			err = c.skipDeleted(err)
+		}
+		if c.done.Read, c.done.Written = c.log.Traffic(); err == nil && c.done.Swaps > swaps {
+			return false, nil
+		}
+	}
+	if errors.Is(err, errDone) {
+		return true, nil
+	}
+	return false, err
+}
+
+// skipDeleted goes on with the first segment that retention has left, if it has deleted one that
+// the pass is working on. Otherwise it returns err. A new pass would not do: retention may delete
+// a segment more often than the first phase ends.
+func (c *Pass) skipDeleted(err error) error {
+	left := min(c.log.Deleted(err), len(c.sources))
+	switch {
+	case c.out == nil && left > c.current:
+		c.current, c.reading = left, false
+		return nil
+	case c.out != nil && left > c.first:
+		c.out.Drop()
+		for _, s := range c.sources[c.first:c.current] {
+			c.done.Before -= s.Size
+		}
+		c.hurried = c.hurried || c.current > c.first
+		c.copyFrom(left)
+		return nil
+	}
+	return err
+}
+
+// Abort ends the pass early. Segments that it has replaced stay replaced.
+func (c *Pass) Abort() {
+	if c.out != nil {
+		c.out.Drop()
+	}
+}
+
+// Progress returns the work done so far.
+func (c *Pass) Progress() Progress { return c.done }
+
+// next returns the next batch of the segment that is being read, nil at its end.
+func (c *Pass) next() (h record.Header, b []byte, err error) {
+	if !c.reading {
+		aborted, err := c.log.Open(c.current)
+		if err != nil {
+			return h, nil, err
+		}
+		c.txns.enter(aborted)
+	}
+	h, b, err = c.log.Next()
+	c.reading = b != nil
+	return h, b, err
+}
+
+// mapKeys puts the keys of one batch into the map.
+func (c *Pass) mapKeys() error {
+	if c.current == len(c.sources) || c.full {
+		return c.beginCopy()
+	}
+	h, b, err := c.next()
+	if err != nil {
+		return err
+	}
+	if b == nil {
+		c.current++
+		return nil
+	}
+	if h.LastOffset() < c.from || h.Count == 0 || h.IsControl() || c.txns.aborted(h) {
+		return nil
+	}
+	c.mapBatch(h, b)
+	return nil
+}
+
+// mapBatch puts the keys of a batch into the map. A batch with an unreadable record stays as it is,
+// and none of its keys may replace others. So the keys wait until all records have been read. A
+// batch with more records than may wait is read twice.
+func (c *Pass) mapBatch(h record.Header, b []byte) {
+	if h.Count > maxWaiting && record.Records(b, c.options.MaxInflated, func(record.Record) error { return nil }) != nil {
+		return
+	}
+	c.waiting = slices.Grow(c.waiting[:0], min(max(int(h.Count), 0), maxWaiting))
+	err := record.Records(b, c.options.MaxInflated, func(r record.Record) error {
+		if len(c.waiting) == maxWaiting {
+			c.putWaiting()
+		}
+		if off := h.BaseOffset + int64(r.OffsetDelta); r.Key != nil && off >= c.from {
+			c.waiting = append(c.waiting, waitingKey{c.options.Map.Hash(r.Key), off})
+		}
+		return nil
+	})
+	if err == nil {
+		c.putWaiting()
+	}
+}
+
+// putWaiting moves the waiting keys into the map. In a loop this short, the processor waits for
+// several of the table's cache misses at once.
+func (c *Pass) putWaiting() {
+	for _, k := range c.waiting {
+		if !c.full && !c.options.Map.Put(k.hash, k.offset) {
+			c.end, c.full = k.offset, true // the rest waits for the next pass
+		}
+	}
+	c.waiting = c.waiting[:0]
+}
+
+// beginCopy ends the first phase and begins the second one.
+func (c *Pass) beginCopy() error {
+	c.done.Keys, c.done.To = c.options.Map.Len(), c.end
+	for len(c.sources) > 0 && c.sources[len(c.sources)-1].Base >= c.end {
+		c.sources = c.sources[:len(c.sources)-1]
+	}
+	if len(c.sources) > 0 {
+		c.holes = c.sources[len(c.sources)-1].End
+	}
+	c.copyFrom(0)
+	return nil
+}
+
+// copyFrom begins the second phase with the log's first segment, whose index is i.
+func (c *Pass) copyFrom(i int) {
+	c.current, c.reading, c.txns = i, false, transactions{}
+	c.unread, c.deleteAt, c.done.Waits = c.unreadBefore, -1, math.MaxInt64
+	c.beginFile()
+}
+
+// beginFile begins the file that replaces the current segment, if one is left.
+func (c *Pass) beginFile() {
+	c.first, c.state = c.current, c.finish
+	if c.current < len(c.sources) {
+		c.out, c.state = c.log.Replace(c.current), c.copyBatch
+	}
+}
+
+// copyBatch copies one batch, or its surviving records.
+func (c *Pass) copyBatch() error {
+	if c.out.Behind() {
+		return c.out.CatchUp()
+	}
+	h, b, err := c.next()
+	if err != nil {
+		return err
+	}
+	if b == nil {
+		return c.endSource()
+	}
+	left, latest, err := c.survivors(h, b)
+	if err != nil {
+		return err
+	}
+	return c.out.Add(left, latest, len(left) != len(b) || &left[0] != &b[0])
+}
+
+// endSource continues with the next segment in the same file, if it certainly fits, or ends the
+// file.
+func (c *Pass) endSource() error {
+	c.done.Segments++
+	c.done.Before += c.sources[c.current].Size
+	if c.current++; c.current == len(c.sources) || c.hurried || !c.out.Extend() {
+		c.state = c.commit
+	}
+	return nil
+}
+
+// commit puts the file in the place of the segments that it was made from, and begins the next
+// file.
+func (c *Pass) commit() error {
+	if c.out.Behind() {
+		return c.out.CatchUp()
+	}
+	size, swapped, err := c.out.Commit(c.holes)
+	if err != nil {
+		return err
+	}
+	c.done.After += size
+	if swapped {
+		c.done.Swaps++
+	}
+	c.beginFile()
+	return nil
+}
+
+// finish tells the log how far it is clean.
+func (c *Pass) finish() error {
+	if err := c.log.Cleaned(c.end, c.unread, c.deleteAt); err != nil {
+		return err
+	}
+	return errDone
+}

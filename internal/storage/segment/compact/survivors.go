@@ -1,0 +1,118 @@
+package compact
+
+import (
+	"math"
+
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// survivors returns the remainder of a batch: the batch itself, a new one, or nil; and the largest
+// timestamp of the records in it.
+func (c *Pass) survivors(h record.Header, b []byte) (out []byte, newest int64, err error) {
+	// The last batch stays even without records, so that no reader waits for an offset before the
+	// pass's end.
+	stays := h.LastOffset()+1 == c.holes || c.options.KeepBatch != nil && c.options.KeepBatch(h)
+	newest = record.NoTimestamp
+	switch {
+	case h.Count == 0 && stays:
+		out, newest = b, c.log.Newest(h, b)
+	case h.Count == 0:
+	case h.IsControl():
+		return c.marker(h, b, stays)
+	case c.txns.aborted(h):
+		c.done.Records += int64(h.Count)
+	default:
+		if out, newest, err = c.latestRecords(h, b); err != nil {
+			return nil, newest, err
+		}
+	}
+	if out == nil && stays {
+		newest = h.MaxTimestamp
+		out, err = record.EmptyBatch(b)
+	}
+	if h.IsTransactional() && !h.IsControl() {
+		c.txns.read(h.ProducerID, out != nil)
+	}
+	return out, newest, err
+}
+
+// latestRecords returns a batch without the records that newer ones replace, nil if none is left,
+// and the largest timestamp of the others.
+func (c *Pass) latestRecords(h record.Header, b []byte) (out []byte, newest int64, err error) {
+	f := c.filter(h)
+	left, err := record.Compact(b, record.Compaction{MaxBytes: c.options.MaxInflated, Horizon: c.horizon(f.mapped), Renew: c.renews(h), Keep: f.keep})
+	if err != nil {
+		c.done.Opaque++
+		c.unread = min(c.unread, h.BaseOffset)
+		return b, max(f.newest, c.log.Unreadable(h, err)), nil
+	}
+	c.done.Records += f.removed
+	c.done.Tombstones += f.tombstones
+	if left.Tombstones > 0 && f.mapped {
+		c.noteHorizon(left.Batch)
+	}
+	return left.Batch, f.newest, nil
+}
+
+// renews reports whether a batch's delete horizon starts again. One in the dirty part may be
+// another replica's, while this one still serves the deleted records. Below KeepTombstones no
+// replica has any.
+func (c *Pass) renews(h record.Header) bool {
+	return h.LastOffset() >= max(c.from, c.options.KeepTombstones)
+}
+
+// noteHorizon notes the delete horizon of a batch that stays for now.
+func (c *Pass) noteHorizon(b []byte) {
+	if h, err := record.ParseHeader(b); err == nil {
+		if at, set := h.DeleteHorizon(); set {
+			c.deleteAt = max(c.deleteAt, at)
+			c.done.Waits = min(c.done.Waits, h.LastOffset()+1)
+		}
+	}
+}
+
+// recordFilter decides which records of one batch stay.
+type recordFilter struct {
+	c       *Pass
+	mapped  bool // all keys up to its end were compared; otherwise its tombstones wait
+	expired bool // the delete horizon of the batch has passed, so that its tombstones may go
+
+	newest              int64 // largest timestamp of the records that stay
+	removed, tombstones int64 // records removed, and how many of them are expired tombstones
+}
+
+func (c *Pass) filter(h record.Header) *recordFilter {
+	mapped := h.LastOffset() < min(c.end, c.unread)
+	horizon, hasHorizon := h.DeleteHorizon()
+	expired := mapped && hasHorizon && c.options.Now.UnixMilli() >= horizon
+	return &recordFilter{c: c, mapped: mapped, expired: expired, newest: record.NoTimestamp}
+}
+
+// keep reports whether the record at an offset stays: the latest one of its key does, unless it is
+// an expired tombstone.
+func (f *recordFilter) keep(off int64, r record.Record) bool {
+	latest, known := f.c.options.Map.Get(r.Key)
+	keep := off >= f.c.end || r.Key != nil && !(known && off < latest)
+	if keep && r.Value == nil && f.expired && off < f.c.options.KeepTombstones {
+		keep, f.tombstones = false, f.tombstones+1
+	}
+	if keep {
+		f.newest = max(f.newest, r.Timestamp)
+	} else {
+		f.removed++
+	}
+	return keep
+}
+
+// horizon returns the delete horizon for a batch with tombstones that has none yet, -1 to set none.
+// mapped is that of recordFilter.
+func (c *Pass) horizon(mapped bool) int64 {
+	if !mapped {
+		return -1
+	}
+	now := c.options.Now.UnixMilli()
+	if keep := c.options.DeleteRetention.Milliseconds(); keep < math.MaxInt64-now {
+		return now + keep
+	}
+	return math.MaxInt64
+}

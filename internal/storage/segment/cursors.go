@@ -1,0 +1,108 @@
+package segment
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/chronik-go/chronik/internal/storage/segment/seal"
+)
+
+// cursors remembers where recent fetches ended. A fetch that continues there checks only the rest
+// of its block, so a reader at the log's end checks only new bytes. The log does not know its
+// readers: a cursor is found by its offset, and readers at the same offset share it.
+type cursors struct {
+	mu   sync.Mutex
+	ring *[8]cursor // nil until the log is first read
+	turn int
+}
+
+type cursor struct {
+	s    *segment
+	from seal.Mark  // where the fetch began, for the readers that follow it
+	at   seal.Mark  // where it ended
+	page *seal.Page // see seal.Index.Hint
+}
+
+// resume moves r to an offset of its segment, if a fetch has begun or ended there.
+func (c *cursors) resume(r *reader, offset int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i := 0; c.ring != nil && i < len(c.ring); i++ {
+		if x := &c.ring[i]; x.s == r.s && x.at.Offset == offset {
+			r.at, r.index.Hint = x.at, x.page
+		} else if x.s == r.s && x.from.Offset == offset {
+			r.at, r.index.Hint = x.from, x.page
+		}
+	}
+}
+
+// put notes that a fetch has brought r from a mark to its present place.
+func (c *cursors) put(r *reader, from seal.Mark) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ring == nil {
+		c.ring = new([8]cursor)
+	}
+	i := slices.IndexFunc(c.ring[:], func(x cursor) bool { return x.s == r.s && (x.at.Pos == from.Pos || x.at.Pos == r.at.Pos) })
+	if i < 0 {
+		i, c.turn = c.turn, (c.turn+1)%len(c.ring)
+	}
+	c.ring[i] = cursor{r.s, from, r.at, r.index.Hint}
+}
+
+// drop forgets the cursors of a deleted segment, which would keep it in memory.
+func (c *cursors) drop(s *segment) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i := 0; c.ring != nil && i < len(c.ring); i++ {
+		if c.ring[i].s == s {
+			c.ring[i] = cursor{}
+		}
+	}
+}
+
+// checked remembers which bytes of a segment this process has appended or fetched. As long as they
+// stay in the page cache they need no second check, and the kernel may send them.
+type checked struct {
+	mu   sync.Mutex
+	runs []run // they do not touch; the one that grew last is at the end
+}
+
+type run struct{ from, to int64 }
+
+// maxRuns bounds the runs of a segment. Each stands for an appender or a reader of its own.
+const maxRuns = 8
+
+func (c *checked) add(from, to int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.runs = slices.DeleteFunc(c.runs, func(r run) bool {
+		touches := r.from <= to && from <= r.to
+		if touches {
+			from, to = min(from, r.from), max(to, r.to)
+		}
+		return touches
+	})
+	if len(c.runs) == maxRuns {
+		c.runs = slices.Delete(c.runs, 0, 1)
+	}
+	c.runs = append(c.runs, run{from, to})
+}
+
+// from returns how many bytes from a position on are checked.
+func (c *checked) from(pos int64) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, r := range c.runs {
+		if r.from <= pos && pos < r.to {
+			return r.to - pos
+		}
+	}
+	return 0
+}
+
+func (c *checked) forget() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.runs = nil
+}

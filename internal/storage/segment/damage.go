@@ -1,0 +1,153 @@
+package segment
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+	"syscall"
+
+	"github.com/chronik-go/chronik/internal/storage/segment/files"
+	"github.com/chronik-go/chronik/internal/storage/segment/seal"
+)
+
+// Damage is a flagged segment. It takes no more batches, and its sound blocks stay readable. The
+// flag goes with a repair, or when the scrubber finds all blocks sound.
+type Damage struct {
+	From, To int64 // the segment's offsets at or above the log start
+	Cause    *files.DamageError
+}
+
+// Damage returns the flagged segments, ascending.
+func (l *Log) Damage() (list []Damage) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for _, s := range l.segs {
+		if s.damage != nil {
+			list = append(list, Damage{max(s.row.Base, l.head.Start), s.row.End.Offset, s.damage})
+		}
+	}
+	return list
+}
+
+// flag reports whether err is damage, and flags the segment if so.
+func (l *Log) flag(s *segment, err error) bool {
+	d := files.DamageOf(err)
+	if d == nil {
+		return false
+	}
+	s.checked.forget()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if s.findings++; s.damage == nil && s.omittedBy == 0 {
+		s.damage = d
+		l.env.Changed()
+	}
+	return true
+}
+
+// isDamage tells wrong, missing and unreadable bytes from errors that say nothing about a file,
+// such as too many open files.
+func isDamage(err error) bool {
+	return files.DamageOf(err) != nil || errors.Is(err, seal.ErrDamaged) || errors.Is(err, syscall.EIO) ||
+		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
+// badTail returns damage in place of err if a write or a cut at pos has failed because the disk
+// can't read the page there. As a failed write, that would stop the node again after every start.
+func badTail(f *files.Slot, pos int64, err error) error {
+	if pos > 0 && errors.Is(err, syscall.EIO) && errors.Is(f.ReadFull(make([]byte, 1), pos-1), syscall.EIO) {
+		return &files.DamageError{File: f.Path(), Offset: pos - 1, Reason: "the disk can't read it", Err: err}
+	}
+	return err
+}
+
+// judge turns the failure of a read or a check into one of the reader's errors.
+func (r *reader) judge(err error) error {
+	switch {
+	case files.DamageOf(err) != nil:
+	case isDamage(err):
+		err = &files.DamageError{File: r.s.log.Path(), Offset: r.at.Pos, Reason: fmt.Sprintf("the block at offset %d", r.at.Offset), Err: err}
+	case errors.Is(err, fs.ErrNotExist):
+		return ErrReplaced
+	default:
+		return files.WrapIO("read", r.s.log.Path(), err)
+	}
+	r.log.flag(r.s, err)
+	return err
+}
+
+// withSeal runs a lookup in the reader's index. If a page is unusable, it rebuilds the seal and
+// runs the lookup again. That ends, because rebuilt pages are in memory.
+func (r *reader) withSeal(lookup func() error) error {
+	if err := r.awaitSeal(); err != nil {
+		return err
+	}
+	err := lookup()
+	for err != nil && int64(len(r.index.Recent)) < r.index.Tail.Number {
+		if err := r.renewSeal(err); err != nil {
+			return r.judge(err)
+		}
+		err = lookup()
+	}
+	if err != nil {
+		return r.judge(err)
+	}
+	return nil
+}
+
+// renewSeal gives the reader a newer seal than the one that has failed with why.
+func (r *reader) renewSeal(why error) error {
+	l, s := r.log, r.s
+	s.rebuildMu.Lock()
+	defer s.rebuildMu.Unlock()
+	if r.index.File == s.seal { // else another reader has rebuilt it meanwhile
+		var refused *files.IOError
+		if errors.As(why, &refused) && !isDamage(why) {
+			return why
+		}
+		if s.unsealable != nil {
+			return s.unsealable
+		}
+		l.env.Logger.Warn("rebuilding a seal from its segment", "file", s.seal.Path(), "reason", why)
+		err := s.rebuildSeal(l)
+		if isDamage(err) {
+			s.unsealable = &files.DamageError{File: s.log.Path(), Reason: "its seal is unusable, and can't be rebuilt", Err: err}
+		}
+		if err != nil {
+			return cmp.Or(s.unsealable, err)
+		}
+	}
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	later := int(s.row.Tail.Number - r.index.Tail.Number) // pages that the reader does not know
+	r.index.File, r.index.Recent, r.index.Hint = s.seal, s.recent[:max(len(s.recent)-later, 0)], nil
+	return nil
+}
+
+// rebuildSeal makes all pages again, in memory. The next flush writes them to a new file, so a read
+// never writes. Appends and flushes go on meanwhile. rebuildMu is held.
+func (s *segment) rebuildSeal(l *Log) error {
+	l.mu.Lock()
+	row, missing := s.row, s.row.Tail.Number-int64(len(s.recent))
+	s.rebuilding = true
+	l.mu.Unlock()
+
+	s.checked.forget() // the rebuild brings unchecked bytes into the page cache
+	pages, err := seal.Rebuild(l.head.Geometry, row.State, &s.log)
+
+	l.flushMu.Lock()
+	defer l.flushMu.Unlock()
+	if err == nil {
+		s.seal.Forget()
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if s.rebuilding = false; err == nil {
+		s.seal, s.stored, s.recent = sealSlot(l, &row), 0, slices.Concat(pages[:missing], s.recent)
+		l.env.Changed()
+	}
+	return err
+}

@@ -1,0 +1,158 @@
+// Package files keeps the files of all logs of a node, of which only so many are open at a time.
+// It knows nothing about their contents.
+package files
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/vfs"
+)
+
+// Cache holds the open files of all logs of a node. It keeps at most maxOpen of them open and
+// closes the least recently used first. A file in use stays open until it is released, so that the
+// bound can be exceeded by as many files as are in use at one moment.
+//
+// A .log file with bytes that are not on disk yet must be synced before it may be closed, and a
+// caller that opens another file should not wait for that. So there are two bounds:
+//
+//  1. Above maxOpen, clean files are closed. Dirty ones stay open until a Flush of their logs has
+//     synced them.
+//  2. Above maxOpen and a quarter, dirty files are synced and closed as well, by the caller that
+//     opens another one. That also slows down the appends that make files dirty.
+//
+// Cache is safe for concurrent use.
+type Cache struct {
+	fs      vfs.FS
+	maxOpen int                                    // clean files are closed above this
+	take    func(path string, sent time.Time) bool // see SetReuse
+	room    func(bytes int64, canWait bool) error  // see SetRoom
+	spans   atomic.Int32                           // that were not released
+	hardMax int                                    // dirty files are closed, too, above this
+
+	mu     sync.Mutex
+	ready  sync.Cond // a slot is no longer busy
+	open   int
+	clean  Slot  // ring of the open, unused files; next is the most recently used, prev the least
+	dirty  Slot  // the same for files that must be synced before they are closed
+	failed error // the error of a sync before closing a file: from then on nothing may be taken for durable
+}
+
+// NewCache returns a Cache for the file system fs. A maxOpen below 16 counts as 16.
+func NewCache(fs vfs.FS, maxOpen int) *Cache {
+	maxOpen = max(maxOpen, 16)
+	f := &Cache{fs: fs, maxOpen: maxOpen, hardMax: maxOpen + maxOpen/4}
+	f.ready.L = &f.mu
+	f.clean.next, f.clean.prev = &f.clean, &f.clean
+	f.dirty.next, f.dirty.prev = &f.dirty, &f.dirty
+	return f
+}
+
+// SetRoom sets a function that is asked before bytes are written that no client waits for: copies
+// of segments, and batches fetched from another replica. They must not take the space that
+// committed records need. An error must match syscall.ENOSPC. canWait says that compaction asks,
+// which may leave more space to others. Call SetRoom before the first log is opened.
+func (f *Cache) SetRoom(room func(bytes int64, canWait bool) error) { f.room = room }
+
+// HasRoom returns an error like that of a full disk if so many bytes must not be written to dir
+// now: see SetRoom.
+func (f *Cache) HasRoom(dir string, bytes int64, canWait bool) error {
+	if f.room == nil {
+		return nil
+	}
+	return WrapIO("copy to", dir, f.room(bytes, canWait))
+}
+
+// FS returns the file system.
+func (f *Cache) FS() vfs.FS { return f.fs }
+
+// Open returns how many files are open.
+func (f *Cache) Open() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.open
+}
+
+// Err returns the error of a failed sync, if there was one.
+func (f *Cache) Err() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.failed
+}
+
+// victim is a file that was taken from its slot to be closed, after a sync if it needs one.
+type victim struct {
+	s    *Slot
+	file vfs.File
+	sync bool // the slot is busy until it is done
+}
+
+// takeLocked takes the file from an unused slot.
+func (s *Slot) takeLocked() victim {
+	v := victim{s, s.file, s.mustSync()}
+	s.unlink()
+	s.file = nil
+	s.busy = v.sync
+	s.files.open--
+	return v
+}
+
+// evictLocked takes the least recently used of the idle files: clean ones down to maxOpen, dirty
+// ones down to hardMax.
+func (f *Cache) evictLocked() []victim {
+	var out []victim
+	for f.open > f.maxOpen && f.clean.prev != &f.clean {
+		out = append(out, f.clean.prev.takeLocked())
+	}
+	for f.open > f.hardMax && f.dirty.prev != &f.dirty {
+		out = append(out, f.dirty.prev.takeLocked())
+	}
+	return out
+}
+
+// closeVictims closes files. The caller does not hold the lock. A dirty .log file is synced first,
+// because vfs does not promise that a later sync through another descriptor covers the bytes
+// written through this one, or reports that it failed. A caller that acquires the file meanwhile
+// waits, so that a Flush can't return before the bytes are on disk or the failure is known.
+func (f *Cache) closeVictims(victims []victim) {
+	for _, v := range victims {
+		var err error
+		if v.sync {
+			if err = v.file.SyncData(); err != nil {
+				err = WrapSync(v.s.Path(), err)
+			}
+		}
+		_ = v.file.Close() // everything written was synced or is not wanted
+		if !v.sync {
+			continue
+		}
+		f.mu.Lock()
+		if err == nil {
+			v.s.dirty.Store(false)
+		} else if f.failed == nil {
+			f.failed = err
+		}
+		v.s.busy = false
+		f.ready.Broadcast()
+		f.mu.Unlock()
+	}
+}
+
+// link puts a slot whose file is open and unused at the head of its ring.
+func (s *Slot) link() {
+	head := &s.files.clean
+	if s.mustSync() {
+		head = &s.files.dirty
+	}
+	s.next, s.prev = head.next, head
+	head.next.prev, head.next = s, s
+}
+
+func (s *Slot) unlink() {
+	if s.next == nil {
+		return // in use
+	}
+	s.prev.next, s.next.prev = s.next, s.prev
+	s.next, s.prev = nil, nil
+}

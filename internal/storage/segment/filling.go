@@ -1,0 +1,30 @@
+package segment
+
+import (
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/storage/segment/seal"
+)
+
+// Filling lets a partition end an extent at the limits at which a segment would end. It is the
+// state of the extent that is being written.
+type Filling struct{ timestamp int64 }
+
+// BeginFilling returns the Filling of an extent that begins with these batches.
+func BeginFilling(batches []byte) (Filling, error) {
+	h, err := record.CheckHeader(batches)
+	return Filling{seal.HeaderTime(h)}, err
+}
+
+// Takes reports whether a segment that begins with f and has size bytes may hold the next batches
+// as well.
+func (f Filling) Takes(batches []byte, size int64, cfg Config) bool {
+	cfg = cfg.WithDefaults()
+	for rest := batches; len(rest) > 0; {
+		h, err := record.CheckHeader(rest)
+		if err != nil || h.Size() > len(rest) || f.timestamp >= 0 && seal.HeaderTime(h)-f.timestamp > cfg.SegmentAge.Milliseconds() {
+			return false
+		}
+		rest = rest[h.Size():]
+	}
+	return size+int64(len(batches)) <= cfg.SegmentBytes
+}

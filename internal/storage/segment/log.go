@@ -1,0 +1,182 @@
+package segment
+
+import (
+	"cmp"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/storage/segment/files"
+	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
+)
+
+// Env is what a log needs from its node and its partition. Only Alone may be nil.
+type Env struct {
+	Files  *files.Cache
+	Clock  clock.Clock
+	Logger *slog.Logger
+	// NewID returns a random number. It must be safe for concurrent use.
+	NewID func() uint64
+	// Changed asks for a Flush and a durable checkpoint, also if no entry was applied since the
+	// last one: files wait for their deletion, compaction has progressed, a seal was rebuilt, or
+	// Damage has changed. It must neither block nor call the log.
+	Changed func()
+	// Alone reports whether the partition has no other replica: see upgrade.Survey. It must not
+	// call the log.
+	Alone func() bool
+}
+
+// Log is one replica's batches. It is safe for concurrent use.
+//
+// Damage is a *files.DamageError, and leaves the log usable. So does a full disk. After any other
+// failed write or sync the log has failed: appends and flushes keep returning that *files.IOError,
+// and reads continue.
+//
+// Lock order: segment.rebuildMu, flushMu, appendMu, mu. mu is never held across I/O.
+type Log struct {
+	env     Env
+	dir     string
+	cursors cursors
+	opaque  struct{ next, count atomic.Int64 } // see noteOpaque
+
+	sideFiles atomic.Bool // the directory has some of an older release
+
+	flushMu      sync.Mutex // held while syncing or deleting files
+	parentSynced bool       // the directory's own name is durable
+	appendMu     sync.Mutex // held while the active segment grows or ends
+	linkWarned   bool
+
+	mu        sync.RWMutex
+	cfg       Config
+	head      manifest.Manifest // without Rows; its Geometry never changes
+	segs      []*segment        // copied when one leaves, so that readers may keep the slice
+	retired   []*segment        // have left the log, but a start may still need their files
+	leftovers []string          // unlisted files that Open has found and not deleted; no segment gets their names
+	newNames  bool              // files were created since the directory was last synced
+	flushes   int64             // that have begun
+	repairs   int               // that were installed
+	clean     int64             // see State.DurableClean
+	stall     stall
+	appended  manifest.Epochs // of the batches since RepairAll was last called; nil before
+	failed    error
+	closed    bool
+}
+
+// State describes a log at one moment.
+type State struct {
+	Start, End int64 // the offsets [Start, End) may be read; a batch may begin before Start
+	ClosedEnd  int64 // where the active segment begins, or End
+	manifest.Cleaning
+	// DurableClean is the part of Cleaning.Clean that no crash undoes. Only this may be reported to
+	// other replicas, which remove tombstones by it.
+	DurableClean int64
+	Repairs      int   // installed since Open; a repair may add or remove abort markers
+	Diverged     bool  // see MarkDiverged
+	Failure      error // why the log has failed, or nil
+}
+
+// State returns the log's state. Its cost does not depend on the log's size.
+func (l *Log) State() State {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	st := State{
+		Start: l.head.Start, End: l.endLocked(), Cleaning: l.head.Cleaning,
+		DurableClean: l.clean, Repairs: l.repairs, Diverged: l.head.Diverged, Failure: l.failed,
+	}
+	st.ClosedEnd = st.End
+	if s := active(l.segs); s != nil {
+		st.ClosedEnd = s.row.Base
+	}
+	return st
+}
+
+func (l *Log) endLocked() int64 {
+	if n := len(l.segs); n > 0 {
+		return l.segs[n-1].row.End.Offset
+	}
+	return l.head.Start
+}
+
+// Dir returns the directory of the log.
+func (l *Log) Dir() string { return l.dir }
+
+// Size returns the bytes of all segments.
+func (l *Log) Size() (bytes int64) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for _, s := range l.segs {
+		bytes += s.row.End.Pos
+	}
+	return bytes
+}
+
+// EpochAt is manifest.Epochs.At for this log.
+func (l *Log) EpochAt(offset int64) int32 {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.head.Epochs.At(offset)
+}
+
+// SetConfig changes the configuration. It takes effect with the next batch.
+func (l *Log) SetConfig(cfg Config) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.cfg = cfg.WithDefaults()
+}
+
+// writableLocked returns an error if the log is closed or has failed.
+func (l *Log) writableLocked() error {
+	if l.closed {
+		return ErrClosed
+	}
+	return l.failed
+}
+
+// fail returns the error of a write or a sync. If it is final, the log has failed from then on.
+func (l *Log) fail(err error) error {
+	if err == nil || files.DiskFull(err) || files.DamageOf(err) != nil {
+		return err
+	}
+	l.mu.Lock()
+	first := l.failed == nil
+	l.failed = cmp.Or(l.failed, err)
+	l.mu.Unlock()
+	if first {
+		l.env.Logger.Error("segment log failed", "dir", l.dir, "error", err)
+	}
+	return err
+}
+
+// Close closes the files without syncing them: the next start drops everything behind its manifest
+// anyway. Close returns the files without readers. If the directory is about to be deleted,
+// files.Cache.Reuse may take them. Closing twice is fine.
+func (l *Log) Close() (free []files.OldFile) {
+	l.flushMu.Lock()
+	defer l.flushMu.Unlock()
+	l.appendMu.Lock()
+	defer l.appendMu.Unlock()
+	l.mu.Lock()
+	all := slices.Concat(l.segs, l.retired)
+	l.closed = true
+	l.mu.Unlock()
+	for _, s := range all {
+		free = append(free, s.forget()...)
+	}
+	return free
+}
+
+// maxOpaque bounds how many batches with unreadable records are logged.
+const maxOpaque = 100
+
+// noteOpaque logs that the records of a batch can't be read although it is sound. It does so only
+// for a batch above all that it has logged, because each pass of compaction meets them again.
+func (l *Log) noteOpaque(h record.Header, err error) {
+	if err != nil && h.BaseOffset >= l.opaque.next.Load() && l.opaque.count.Add(1) <= maxOpaque {
+		l.opaque.next.Store(h.BaseOffset + 1)
+		l.env.Logger.Warn("a batch holds records that can't be read, as its producer sent them; it is kept and served as it is",
+			"offset", h.BaseOffset, "last", h.LastOffset(), "compression", h.Codec().String(), "reason", err)
+	}
+}

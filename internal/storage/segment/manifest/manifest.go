@@ -1,0 +1,108 @@
+// Package manifest describes the files of one replica. A manifest is no file itself: it is the
+// local part of the replica's checkpoint in the write-ahead log, whose checksums cover it. It is
+// never sent to another node. A file that it lists must exist, and any other file means nothing.
+package manifest
+
+import (
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/chronik-go/chronik/internal/storage/segment/seal"
+)
+
+// Manifest is the durable state of a replica's log.
+type Manifest struct {
+	Generation uint64 // the number of the log's directory
+	Geometry   seal.Geometry
+	Start      int64 // the first offset that may be read
+	LastNumber int64 // the highest Row.Number that was given out
+	Diverged   bool  // the batches differ from those of the other replicas
+	Doubtful   bool  // entries may follow whose leader has not compared timestamps with the records
+	Cleaning   Cleaning
+	Epochs     Epochs
+	Rows       []Row // each begins where the one before ends, and the first one holds Start
+}
+
+// Row describes a segment, which has at least one offset.
+type Row struct {
+	seal.State
+	Number  int64 // tells the files of segments with the same base apart: see Ext
+	First   int64 // timestamp of the first batch, in ms since 1970; -1 if there is none
+	Written int64 // when the last batch was appended, in ms since 1970
+	Closed  bool  // it takes no more batches; only the last row may lack this
+	Shared  bool  // its file is an extent, and may have uncommitted bytes behind the segment
+	Damaged bool  // a block has failed its check, or the file is missing or short
+	// Unsealed is set for a closed segment of an older release that has no seal yet.
+	Unsealed *Unsealed
+}
+
+// MayContinue reports whether the file may have the log's next batches behind the row's end. An
+// upgrade closes the active segment, and marks it as shared.
+func (r *Row) MayContinue() bool { return !r.Closed || r.Unsealed != nil && r.Shared }
+
+// Unsealed says how far the State of a row without a seal holds. End.Time is an upper bound or
+// UnknownTime, Aborts is an upper bound, and WrongTimes says that the records must be read.
+type Unsealed struct {
+	Summed   bool // End.Sum and End.Pos are exact; otherwise only the latter is known, roughly
+	MayAbort bool // there may be abort markers, whatever Aborts says
+	// A gap in the offsets [LostFrom, LostTo) is damage, also in a compacted log.
+	LostFrom, LostTo int64
+}
+
+// UnknownTime is above all timestamps.
+const UnknownTime = math.MaxInt64
+
+// Cleaning is the progress of compaction.
+type Cleaning struct {
+	// Holes is the offset below which batches may be missing between others.
+	Holes int64
+	// Horizon is an offset above every tombstone that an earlier release removed too early (rule 13
+	// of Raft's rules), or 0.
+	Horizon int64
+	// Clean is Kafka's first dirty offset.
+	Clean int64
+	// DeleteAt is when, in ms since 1970, all tombstones may go that were too young; -1 if there is
+	// none.
+	DeleteAt int64
+}
+
+// New returns the manifest of an empty log that begins at the offset start.
+func New(generation uint64, start int64) *Manifest {
+	return &Manifest{Generation: generation, Geometry: seal.Standard, Start: start, Cleaning: Cleaning{DeleteAt: -1}}
+}
+
+// End returns the offset at which the next batch begins.
+func (m *Manifest) End() int64 {
+	if n := len(m.Rows); n > 0 {
+		return m.Rows[n-1].End.Offset
+	}
+	return m.Start
+}
+
+// check returns an error if the manifest contradicts itself.
+func (m *Manifest) check() error {
+	switch c := m.Cleaning; {
+	case !m.Geometry.Valid():
+		return fmt.Errorf("seals can't have the sizes %+v", m.Geometry)
+	case min(m.Start, m.LastNumber, c.Holes, c.Horizon, c.Clean) < 0:
+		return errors.New("an offset or a number is negative")
+	case !m.Epochs.ascending():
+		return errors.New("the leader epochs do not ascend")
+	case len(m.Rows) > 0 && (m.Start < m.Rows[0].Base || m.Start >= m.Rows[0].End.Offset):
+		return fmt.Errorf("the first segment does not hold the log start %d", m.Start)
+	}
+	for i, r := range m.Rows {
+		switch {
+		case min(r.Base, r.Number, r.Aborts, r.Tail.Number) < 0 || r.End.Offset <= r.Base || r.Number > m.LastNumber:
+			return fmt.Errorf("segment %d has an impossible offset or number", r.Base)
+		case !r.Tail.Within(r.Start(), r.End) || int64(len(r.Tail.Blocks)+len(r.Tail.Aborts)) >= m.Geometry.PageEntries:
+			return fmt.Errorf("segment %d and its last page disagree", r.Base)
+		case r.Unsealed != nil && (!r.Closed || r.Tail.Number > 0):
+			return fmt.Errorf("segment %d has no seal, but is active or has pages", r.Base)
+		case i > 0 && (!m.Rows[i-1].Closed || m.Rows[i-1].End.Offset != r.Base):
+			return fmt.Errorf("segment %d does not follow the one before", r.Base)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,147 @@
+package segment
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"github.com/chronik-go/chronik/internal/storage/segment/files"
+	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
+	"github.com/chronik-go/chronik/internal/storage/segment/upgrade"
+)
+
+// Open opens the log that m describes, and makes dir if it is missing. It reads no batch and no
+// seal:
+//
+//  1. It flags the segments whose files are missing or short.
+//  2. It cuts off the bytes that were written behind the manifest's end.
+//  3. It deletes the files of segments that m does not list.
+//
+// A damaged log skips step 2, because its files may only have been mixed up. If one is missing or
+// empty, step 3 waits until the log is sound.
+//
+// m must be durable or come from package upgrade. Otherwise a power cut may bring back a manifest
+// that lists a deleted file. The write-ahead log must not need the extents of an earlier process
+// any more. Errors are *files.IOError. Damage is no error: see Log.Damage.
+func Open(env Env, dir string, cfg Config, m *manifest.Manifest) (*Log, error) {
+	l := &Log{env: env, dir: filepath.Clean(dir), cfg: cfg.WithDefaults(), head: *m, clean: m.Cleaning.Clean}
+	l.head.Rows, l.head.Epochs = nil, slices.Clip(m.Epochs)
+	fsys := env.Files.FS()
+	names, err := fsys.List(l.dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = fsys.MkdirAll(l.dir)
+	}
+	if err != nil {
+		return nil, files.WrapIO("list", l.dir, err)
+	}
+	l.sideFiles.Store(slices.ContainsFunc(names, upgrade.IsSideFile))
+	if l.sideFiles.Load() && len(m.Rows) > 0 { // the older release may have been killed after a rename
+		l.newNames, l.parentSynced = true, true
+	}
+	var long []*segment
+	complete := true
+	for _, row := range m.Rows {
+		row.Tail.Blocks, row.Tail.Aborts = slices.Clip(row.Tail.Blocks), slices.Clip(row.Tail.Aborts)
+		s := newSegment(l, row)
+		s.log.NoteSent(s.created) // an earlier process may have sent parts of it just before it ended
+		size, err := statLog(s, row.End.Pos)
+		if s.damage = files.DamageOf(err); s.damage == nil && err != nil {
+			return nil, err
+		}
+		complete, s.resumed = complete && (s.damage == nil || size > 0), !row.Closed
+		if s.damage == nil && row.Damaged {
+			s.damage = &files.DamageError{File: s.log.Path(), Reason: "it was found damaged before the start"}
+		}
+		if row.Shared || size > row.End.Pos && !row.Closed { // an extent's cut may not be durable yet
+			long = append(long, s)
+		}
+		l.segs = append(l.segs, s)
+	}
+	damaged := len(l.Damage()) > 0
+	if damaged || m.Cleaning.Holes > m.End() { // for the second case see AllowHoles
+		active(l.segs).close(m.Geometry)
+	}
+	if l.leftovers = unlisted(l, names); !damaged {
+		err = cutTails(long)
+	}
+	if err == nil && complete {
+		err = removeLeftovers(l)
+	}
+	if err != nil {
+		l.Close()
+		return nil, err
+	}
+	return l, nil
+}
+
+// statLog returns the length of the file that has the segment's name. It is damage if there is no
+// such file, or if it has fewer bytes than size.
+func statLog(s *segment, size int64) (int64, error) {
+	path := s.log.Path()
+	info, err := s.log.FS().Stat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return 0, &files.DamageError{File: path, Reason: "file is missing", Err: err}
+	case errors.Is(err, syscall.EIO):
+		return 0, &files.DamageError{File: path, Reason: "the disk can't read it", Err: err}
+	case err == nil && info.Size < size:
+		return info.Size, &files.DamageError{File: path, Offset: info.Size, Reason: fmt.Sprintf("file must have %d bytes", size)}
+	}
+	return info.Size, files.WrapIO("stat", path, err)
+}
+
+// cutTails is step 2 of Open. If a power cut undoes it, the next start repeats it.
+func cutTails(long []*segment) error {
+	for _, s := range long {
+		err := badTail(&s.log, s.row.End.Pos, s.log.TruncateAtStart(s.row.End.Pos))
+		s.dirty, s.damage = err == nil, files.DamageOf(err)
+		if err != nil && s.damage == nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// unlisted returns those of the names that a segment's file can have, and that none has.
+func unlisted(l *Log, names []string) (rest []string) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	listed := make(map[string]bool, 2*len(l.segs))
+	for _, s := range slices.Concat(l.segs, l.retired) {
+		listed[s.log.Name()], listed[s.seal.Name()] = true, s.stored > 0
+	}
+	for _, name := range names {
+		if !listed[name] && manifest.IsSegmentFile(name) {
+			rest = append(rest, name)
+		}
+	}
+	return rest
+}
+
+// removeLeftovers is step 3 of Open. Later callers hold Log.flushMu. A file that can't be removed
+// harms nothing, and stays in the list. The only error is a full disk, which a replay would meet
+// too.
+func removeLeftovers(l *Log) error {
+	if len(l.leftovers) == 0 {
+		return nil
+	}
+	var kept []string
+	end := l.State().End
+	for _, name := range unlisted(l, l.leftovers) { // a listed segment may have got its seal
+		if err := removeFile(l.env.Files.FS(), filepath.Join(l.dir, name)); files.DiskFull(err) {
+			return err
+		} else if err != nil {
+			l.env.Logger.Error("removing old segments", "error", err)
+			kept = append(kept, name)
+		} else if filepath.Ext(name) == manifest.Log && name < files.Name(end, "") { // a replay brings later ones back
+			l.env.Logger.Info("removed a segment that the checkpoint does not list", "dir", l.dir, "file", name, "checkpoint", end)
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.leftovers = kept
+	return nil
+}

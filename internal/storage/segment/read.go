@@ -1,0 +1,176 @@
+package segment
+
+import (
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/storage/segment/files"
+	"github.com/chronik-go/chronik/internal/storage/segment/seal"
+)
+
+// Request asks for batches.
+type Request struct {
+	Offset   int64  // the first batch holds it, or is the first behind a gap there
+	Limit    int64  // no batch reaches this offset
+	MaxBytes int    // bounds all batches together; the first one may be larger
+	Exact    bool   // the first one may not be larger either
+	Buf      []byte // gets the batches if its capacity is enough
+	// Span, if it is not nil, may get a part of a file in place of the batches. The caller releases
+	// it.
+	Span *files.Span
+}
+
+// Read returns whole, checked batches of one segment. They belong to the caller. It stops before a
+// damaged block, and fails only if it has no batch by then.
+//
+// next is where to go on: behind the last batch, or behind a gap that follows it. If nothing is
+// left below the limit, it is the limit. If Exact has excluded the first batch, it is the offset.
+//
+// Errors are *OffsetError, *files.DamageError, *files.IOError and ErrClosed.
+func (l *Log) Read(q Request) (batches []byte, next int64, err error) {
+	f := fetch{Request: q}
+	err = l.look(func(v view) error {
+		f.out, f.next, f.ended = q.Buf[:0], q.Limit, false
+		err := v.holds(q.Offset)
+		for at := q.Offset; err == nil && !f.ended && len(f.out) == 0 && at < min(q.Limit, v.end); at = f.r.index.End.Offset {
+			f.r = v.reader(at)
+			err = f.segment()
+		}
+		return err
+	})
+	if err != nil {
+		return nil, 0, err
+	}
+	return f.out, f.next, nil
+}
+
+// fetch is the state of one Read.
+type fetch struct {
+	Request
+	r     reader
+	out   []byte
+	next  int64
+	ended bool // no further batch belongs to the answer
+}
+
+// segment takes the answer from the reader's segment, unless only a gap is left there.
+func (f *fetch) segment() error {
+	r := &f.r
+	if err := r.awaitSeal(); err != nil {
+		return err
+	}
+	if r.unsealed == nil { // else the next survey may give other marks
+		r.log.cursors.resume(r, f.Offset)
+	}
+	err := r.seek(f.Offset)
+	from := r.at
+	if err == nil && !f.span() {
+		for err == nil && !f.ended && !r.done() && r.at.Offset < f.Limit {
+			err = f.blocks()
+		}
+		if len(f.out) > 0 {
+			r.s.checked.add(from.Pos, r.at.Pos)
+			f.next, err = r.at.Offset, nil
+		}
+		if r.done() { // the segment may end in a gap
+			for h := range batchesOf(f.out) {
+				f.next = h.LastOffset() + 1
+			}
+		}
+	}
+	if r.at.Pos > from.Pos && r.unsealed == nil {
+		r.log.cursors.put(r, from)
+	}
+	return err
+}
+
+// span answers with a part of the file, if enough whole blocks are checked and cached.
+//
+// It looks at the page cache even if it can't answer. The read that follows would bring checked
+// bytes back from the disk, and its read-ahead would let the next fetch find them cached.
+func (f *fetch) span() bool {
+	r := &f.r
+	checked := r.s.checked.from(r.at.Pos)
+	if checked < files.MinSpan {
+		return false
+	}
+	to, most := r.at, min(int64(f.MaxBytes), r.index.End.Pos-r.at.Pos)
+	if f.Span != nil && r.at.Offset >= f.Offset && checked >= most/2 {
+		ends := r.ends(append(make([]seal.Mark, 0, 33), to), min(most, checked), f.Limit)
+		to = ends[len(ends)-1]
+	}
+	size := to.Pos - r.at.Pos
+	span := r.s.log.Span(r.at.Pos, size, r.log.env.Clock.Now, func(file vfs.File) bool {
+		look := vfs.Cached
+		if size < files.MinSpan {
+			look = vfs.Resident
+		}
+		cached := look(file, r.at.Pos, max(size, files.MinSpan))
+		if !cached {
+			r.s.checked.forget()
+		}
+		return cached && size >= files.MinSpan
+	})
+	if span.File != nil {
+		*f.Span, f.next, f.ended, r.at = span, to.Offset, true, to
+	}
+	return f.ended
+}
+
+// blocks adds the next blocks. Those that belong to the answer whole are read straight into it.
+func (f *fetch) blocks() error {
+	r, room := &f.r, int64(f.MaxBytes-len(f.out))
+	_, to, err := r.block(r.at.Offset)
+	switch {
+	case err != nil:
+		return err
+	case r.at.Offset < f.Offset || to.Offset > f.Limit:
+	case to.Pos-r.at.Pos <= room:
+		f.out, err = r.read(f.out, room, f.Limit)
+		return err
+	case f.tooLarge(f.peekSize(to)):
+		return nil
+	}
+	return f.part()
+}
+
+// peekSize returns the unchecked size of the next batch, or 0. It spares a full answer the reading
+// of another block, which may have megabytes. A wrong size only makes the answer shorter.
+func (f *fetch) peekSize(blockEnd seal.Mark) int {
+	var b [record.BatchOverhead]byte
+	if f.r.s.log.ReadFull(b[:], f.r.at.Pos) == nil {
+		if h, err := record.CheckHeader(b[:]); err == nil && int64(h.Size()) <= blockEnd.Pos-f.r.at.Pos {
+			return h.Size()
+		}
+	}
+	return 0
+}
+
+// tooLarge reports whether the answer has no room for a batch, and ends the answer if so.
+func (f *fetch) tooLarge(size int) bool {
+	if size > 0 && len(f.out)+size > f.MaxBytes && (f.Exact || len(f.out) > 0) {
+		f.next, f.ended = f.Offset, true
+	}
+	return f.ended
+}
+
+// part checks the rest of a block, and adds those of its batches that belong to the answer. The
+// reader stays behind the last of them, with their partial sum.
+func (f *fetch) part() (err error) {
+	buf, at := scratch.Get().(*[]byte), f.r.at
+	defer scratch.Put(buf)
+	*buf, err = f.r.read((*buf)[:0], -1, f.Limit)
+	for h, b := range batchesOf(*buf) {
+		if h.LastOffset() >= f.Offset {
+			if h.LastOffset() >= f.Limit || f.tooLarge(len(b)) {
+				f.ended = true
+				break
+			}
+			f.out = append(f.out, b...)
+		}
+		at = at.After(h, f.r.at.Time)
+	}
+	if f.ended || f.r.at.Offset > f.Limit {
+		f.r.at, f.ended = at, true
+	}
+	return err
+}

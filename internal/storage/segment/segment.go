@@ -1,0 +1,163 @@
+package segment
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"iter"
+	"slices"
+	"sort"
+	"sync"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/storage/extent"
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/storage/segment/files"
+	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
+	"github.com/chronik-go/chronik/internal/storage/segment/seal"
+)
+
+// segment is a row of the manifest and its files. The bytes below row.End.Pos never change.
+type segment struct {
+	log     files.Slot
+	created time.Time // when this process made or found it
+	checked checked
+
+	resumed bool // an earlier process has begun its open block; guarded by Log.appendMu
+
+	rebuildMu  sync.Mutex // held while the seal is rebuilt
+	unsealable error      // why the last rebuild has failed; only the scrubber tries again
+
+	// Guarded by Log.mu.
+	row         manifest.Row       // changed under Log.appendMu too; Flush adds Shared and Damaged
+	extent      *extent.File       // set while the write-ahead log may use the file; changed like row
+	unsealed    *unsealed          // nil once it has a seal that may be stored
+	damage      *files.DamageError // the first that was found
+	findings    int                // how often damage was found
+	dirty       bool               // the next flush must sync the .log file
+	seal        *files.Slot        // a rebuild replaces it, under rebuildMu and Log.flushMu too
+	stored      int64              // pages that are durable in that file
+	recent      []*seal.Page       // the last finished pages; at least those that are not stored
+	rebuilding  bool               // no page may leave recent
+	omittedBy   int64              // the first flush whose manifest lacks the segment; 0 while it is listed
+	warned      bool               // about records from the future
+	writtenBack int64              // bytes that Writeback has handed to the kernel
+}
+
+func newSegment(l *Log, row manifest.Row) *segment {
+	row.Shared, row.Damaged = false, false
+	s := &segment{
+		row: row, created: l.env.Clock.Now(), stored: row.Tail.Number,
+		log: l.env.Files.Slot(&l.dir, row.Base, row.Ext(manifest.Log)), seal: sealSlot(l, &row),
+	}
+	if row.Unsealed != nil {
+		s.row.Written = cmp.Or(row.Written, s.created.UnixMilli()) // a lost file has no time
+		s.unsealed = &unsealed{row: s.row}
+	}
+	return s
+}
+
+func sealSlot(l *Log, row *manifest.Row) *files.Slot {
+	return new(l.env.Files.Slot(&l.dir, row.Base, row.Ext(manifest.Seal)))
+}
+
+// unusedSegment returns an empty segment without files. No file has its name: a leftover may be an
+// extent, or the only sound copy of some records. A replacement always gets a number, because the
+// manifest may list a lost file under the plain name.
+func unusedSegment(l *Log, base int64, replacement bool) (*segment, error) {
+	row := manifest.Row{State: seal.Empty(l.env.NewID(), base), First: record.NoTimestamp}
+	for numbered := replacement; ; numbered = true {
+		if numbered {
+			l.mu.Lock()
+			l.head.LastNumber++
+			row.Number = l.head.LastNumber
+			l.mu.Unlock()
+		}
+		s := newSegment(l, row)
+		l.mu.RLock()
+		doomed := slices.Contains(l.leftovers, s.log.Name()) || slices.Contains(l.leftovers, s.seal.Name())
+		l.mu.RUnlock()
+		if doomed {
+			continue
+		}
+		if _, err := s.log.FS().Stat(s.log.Path()); errors.Is(err, fs.ErrNotExist) {
+			return s, nil
+		} else if err != nil {
+			return nil, files.WrapIO("stat", s.log.Path(), err)
+		}
+	}
+}
+
+// segmentAt returns the index of the first segment that ends above an offset. Log.mu is held.
+func segmentAt(segs []*segment, offset int64) int {
+	return sort.Search(len(segs), func(i int) bool { return segs[i].row.End.Offset > offset })
+}
+
+// active returns the segment that is not closed, or nil. Log.mu is held.
+func active(segs []*segment) *segment {
+	if n := len(segs); n > 0 && !segs[n-1].row.Closed {
+		return segs[n-1]
+	}
+	return nil
+}
+
+// adopt takes the result of a builder that began with the segment's state.
+func (s *segment) adopt(b *seal.Builder) {
+	s.row.State, s.recent = b.State, append(s.recent, b.Finished...)
+}
+
+// close ends the segment, which may be nil. It needs no I/O. For a segment of a log, Log.appendMu
+// and Log.mu are held.
+func (s *segment) close(g seal.Geometry) {
+	if s != nil {
+		b := seal.Builder{Geometry: g, State: s.row.State}
+		b.Close()
+		s.adopt(&b)
+		s.row.Closed = true
+	}
+}
+
+// time returns the timestamp by which the segment ages: the largest of its records or, if they have
+// none, the time of its last append.
+func (s *segment) time() int64 {
+	if s.row.End.Time < 0 {
+		return s.row.Written
+	}
+	return s.row.End.Time
+}
+
+// forget closes the files for good. It returns the .log file if nothing uses it.
+func (s *segment) forget() []files.OldFile {
+	s.seal.Forget()
+	if s.log.Forget() {
+		return []files.OldFile{s.log.Old()}
+	}
+	return nil
+}
+
+// remove deletes the files. Readers that have them open can finish.
+func (s *segment) remove() error {
+	s.forget()
+	return errors.Join(removeFile(s.log.FS(), s.log.Path()), removeFile(s.log.FS(), s.seal.Path()))
+}
+
+func removeFile(fsys vfs.FS, path string) error {
+	if err := fsys.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+		return files.WrapIO("remove", path, err)
+	}
+	return nil
+}
+
+// batchesOf iterates over whole batches that were checked before.
+func batchesOf(b []byte) iter.Seq2[record.Header, []byte] {
+	return func(yield func(record.Header, []byte) bool) {
+		for rest := b; len(rest) > 0; {
+			h, _ := record.ParseHeader(rest)
+			if !yield(h, rest[:h.Size()]) {
+				return
+			}
+			rest = rest[h.Size():]
+		}
+	}
+}

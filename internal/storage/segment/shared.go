@@ -1,0 +1,29 @@
+package segment
+
+import (
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/storage/segment/files"
+	"github.com/chronik-go/chronik/internal/storage/segment/seal"
+)
+
+// These types of the packages below appear in the methods of a Log.
+type (
+	// Files has the open files of all logs of a node.
+	Files = files.Cache
+	// DamageError says that bytes of a file are wrong or missing.
+	DamageError = files.DamageError
+	// IOError says that the file system has refused an operation.
+	IOError = files.IOError
+	// OldFile is the file of a deleted segment, which may be written over.
+	OldFile = files.OldFile
+	// Span is a checked part of a file, which the kernel may send.
+	Span = files.Span
+	// AbortedTxn is an aborted transaction.
+	AbortedTxn = seal.Aborted
+)
+
+// NewFiles returns a Files that keeps about maxOpen files open.
+func NewFiles(fs vfs.FS, maxOpen int) *Files { return files.NewCache(fs, maxOpen) }
+
+// DiskFull reports whether a write has failed because the disk is full, and may be repeated.
+func DiskFull(err error) bool { return files.DiskFull(err) }

@@ -1,0 +1,173 @@
+package upgrade
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/chronik-go/chronik/internal/storage/segment/files"
+	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
+)
+
+const (
+	pointFile   = "recovery-point"
+	summaryFile = "segment-summaries"
+	cleanFile   = "cleaner-checkpoint"
+	epochFile   = "leader-epoch-checkpoint"
+	markFile    = "damage.mark"
+	// nextSummaries takes the place of summaryFile exactly if a replacement counts.
+	nextSummaries = summaryFile + ".next.tmp"
+
+	indexExt = ".index"
+	timeExt  = ".timeindex"
+	txnExt   = ".txnindex"
+	// A file <base>-<end>.swap counts in the place of the segments in that range.
+	swapExt = ".swap"
+	// So does <base>-<end>.repaired, together with the .log.tmp files in its range.
+	repairedExt = ".repaired"
+)
+
+var segmentExts = []string{manifest.Log, indexExt, timeExt, txnExt}
+
+func logName(base int64) string { return files.Name(base, manifest.Log) }
+
+// splitName returns the offset with which a name begins, and the rest. That is empty for any other
+// name.
+func splitName(name string) (offset int64, rest string) {
+	if len(name) > 20 {
+		if n, err := strconv.ParseUint(name[:20], 10, 63); err == nil {
+			return int64(n), name[20:]
+		}
+	}
+	return 0, ""
+}
+
+// finalName returns the name that an unfinished file was to get.
+func finalName(name string) (final string, unfinished bool) {
+	if final, unfinished = strings.CutSuffix(name, ".tmp"); unfinished {
+		return final, true
+	}
+	return strings.CutSuffix(name, ".cleaned")
+}
+
+// IsSideFile reports whether an older release wrote files of exactly this name, which a durable
+// manifest makes useless.
+func IsSideFile(name string) bool {
+	final, unfinished := finalName(name)
+	switch _, ext := splitName(final); ext {
+	case indexExt, timeExt, txnExt, ".snapshot":
+		return true
+	case manifest.Log, ".link", ".copy":
+		return unfinished
+	}
+	return name == nextSummaries || slices.Contains([]string{pointFile, summaryFile, cleanFile, epochFile, markFile, "uncommitted-tail"}, final)
+}
+
+// Logs returns those of a directory's names that hold an older release's batches, by their offsets.
+// It leaves out unfinished and replaced files.
+func Logs(names []string) (logs []string) {
+	l := newListing(names)
+	for _, base := range l.bases() {
+		logs = append(logs, l.present[logName(base)])
+	}
+	return logs
+}
+
+// listing is a directory as it will be once its replacements are complete.
+type listing struct {
+	present map[string]string // for each name then, the file's name before
+	steps   []step            // that lead there
+	notes   []string
+}
+
+// step renames a file, removes it if to is empty, or syncs the directory if both names are.
+type step struct{ from, to string }
+
+// replacement is a file that counts for the offsets [base, end).
+type replacement struct {
+	name      string
+	base, end int64
+}
+
+// newListing plans the steps that the older releases take, so that each state in between is one
+// that they may have left too.
+func newListing(names []string) *listing {
+	l := &listing{present: make(map[string]string, len(names))}
+	for _, name := range names {
+		l.present[name] = name
+	}
+	repairs := l.replacements(repairedExt)
+	if len(repairs)+len(l.replacements(swapExt)) > 0 {
+		l.sync() // a killed process may not have made the replacement's name durable
+		if l.has(nextSummaries) {
+			l.rename(nextSummaries, summaryFile)
+		}
+	}
+	for _, r := range repairs {
+		swapName := func(base int64) string { return files.Name(base, "-"+files.Name(r.end, swapExt)) }
+		l.makeWay(r)
+		for _, name := range l.names() {
+			if base, ext := splitName(name); ext == ".log.tmp" && r.base < base && base < r.end {
+				l.rename(name, swapName(base))
+			}
+		}
+		l.rename(r.name, swapName(r.base))
+	}
+	for _, r := range l.replacements(swapExt) { // ascending, so that none removes another one
+		l.notes = append(l.notes, fmt.Sprintf("%s replaces segments from offset %d on: the next start completes that", l.present[r.name], r.base))
+		l.makeWay(r)
+		l.rename(r.name, logName(r.base))
+	}
+	for _, name := range l.names() {
+		if _, unfinished := finalName(name); unfinished && IsSideFile(name) {
+			l.notes = append(l.notes, name+" was not finished: the next start removes it")
+		}
+	}
+	return l
+}
+
+func (l *listing) has(name string) bool { return l.present[name] != "" }
+
+func (l *listing) names() []string { return slices.Sorted(maps.Keys(l.present)) }
+
+// bases returns the offsets of the .log files, ascending.
+func (l *listing) bases() (list []int64) {
+	for _, name := range l.names() {
+		if base, ext := splitName(name); ext == manifest.Log {
+			list = append(list, base)
+		}
+	}
+	return list
+}
+
+func (l *listing) replacements(kind string) (list []replacement) {
+	for _, name := range l.names() {
+		base, rest := splitName(name)
+		rest, ranged := strings.CutPrefix(rest, "-")
+		if end, ext := splitName(rest); ranged && ext == kind && base < end {
+			list = append(list, replacement{name, base, end})
+		}
+	}
+	return list
+}
+
+// makeWay removes the segments that r replaces, with their indexes.
+func (l *listing) makeWay(r replacement) {
+	for _, name := range l.names() {
+		if base, ext := splitName(name); slices.Contains(segmentExts, ext) && r.base <= base && base < r.end {
+			l.steps = append(l.steps, step{from: name})
+			delete(l.present, name)
+		}
+	}
+	l.sync()
+}
+
+func (l *listing) rename(from, to string) {
+	l.steps, l.present[to] = append(l.steps, step{from, to}), l.present[from]
+	delete(l.present, from)
+	l.sync()
+}
+
+func (l *listing) sync() { l.steps = append(l.steps, step{}) }

@@ -1,0 +1,123 @@
+// Package upgrade takes over the directories of releases 0.1.0 to 0.3.0, whose checkpoints have no
+// manifest. No other package knows their side files. The .log files stay as they are.
+//
+//  1. Generation finds the directory that belongs to the checkpoint.
+//  2. Read makes a manifest from its names and side files. It ends at the checkpoint's end, and its
+//     rows are closed and have no seals.
+//  3. Plan.Complete finishes the replacements of segments that a crash has interrupted.
+//  4. Package segment opens the log, and builds each seal with a Survey.
+//  5. It deletes the side files (IsSideFile) once a manifest is durable.
+//
+// Until then every start repeats these steps. Read's result does not depend on anything that an
+// open log changes meanwhile: seals, numbered files, and whatever lies outside the checkpoint's
+// offsets.
+package upgrade
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/storage/segment/files"
+	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
+)
+
+// Plan describes an older release's directory.
+type Plan struct {
+	Manifest *manifest.Manifest
+	Renames  map[string]string // the present names of files that the manifest calls otherwise
+	Notes    []string          // what the next start completes or removes
+
+	dir        *directory
+	frontBegun bool // the first row's file exists, or side files show that it has existed
+}
+
+// directory is the state of one Read.
+type directory struct {
+	fsys       vfs.FS
+	path       string
+	start, end int64
+	*listing
+	err error // the first failure that says nothing about a file's content
+
+	point     point
+	summaries summaries
+	cleaning  manifest.Cleaning
+}
+
+// Read plans the upgrade of a generation's directory, whose checkpoint has the offsets
+// [start, end). It changes nothing. It reads batches only where a crash or damage has left the side
+// files without the log's end or its leader epochs. Damage is no error. Errors are *files.IOError.
+func Read(fsys vfs.FS, dir string, generation uint64, start, end int64) (*Plan, error) {
+	names, err := fsys.List(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, files.WrapIO("list", dir, err)
+	}
+	d := &directory{fsys: fsys, path: dir, start: start, end: end, listing: newListing(names)}
+	d.point, d.summaries = decodePoint(d.content(pointFile)), decodeSummaries(d.content(summaryFile))
+	d.cleaning = d.readCleaning()
+
+	m := manifest.New(generation, start)
+	m.Cleaning, m.Doubtful, m.Rows = d.cleaning, d.point.doubtBelow == everything, d.rows()
+	m.Epochs = d.readEpochs(m.Rows).From(start)
+	d.applyMark(m)
+	p := &Plan{Manifest: m, Renames: map[string]string{}, Notes: d.notes, dir: d}
+	p.frontBegun = len(m.Rows) == 0 || d.begun(&m.Rows[0])
+	for name, present := range d.present {
+		if name != present {
+			p.Renames[name] = present
+		}
+	}
+	if d.err != nil {
+		return nil, d.err
+	}
+	return p, nil
+}
+
+// AsFullCopy says that the directory is the full copy of a snapshot, which is still the checkpoint.
+// The leader may have deleted the snapshot's first records before it could send them. So the log
+// starts with its first file, unless there was an earlier one.
+func (p *Plan) AsFullCopy() {
+	if m := p.Manifest; !p.frontBegun {
+		m.Start, p.frontBegun = m.Rows[0].End.Offset, true
+		m.Rows = slices.Delete(m.Rows, 0, 1)
+		m.Epochs = m.Epochs.From(m.Start)
+	}
+}
+
+// begun reports whether the first row may ever have had a file.
+func (d *directory) begun(r *manifest.Row) bool {
+	summed := slices.ContainsFunc(d.summaries.list, func(x summary) bool { return d.start < x.end && x.base < r.End.Offset })
+	if d.has(logName(r.Base)) || r.Damaged || summed {
+		return true
+	}
+	if d.point.known {
+		return d.point.base < r.End.Offset && d.point.end > d.start
+	}
+	return r.End.Offset == d.end // nothing is left at all
+}
+
+// Complete gives the files the names that the manifest uses, durably. Usually there is nothing to
+// do. If it is interrupted, the next Read returns the same manifest. Errors are *files.IOError.
+func (p *Plan) Complete() error {
+	d := p.dir
+	for _, s := range d.steps {
+		var err error
+		switch from := filepath.Join(d.path, s.from); {
+		case s.to != "":
+			err = files.WrapIO("rename", from, d.fsys.Rename(from, filepath.Join(d.path, s.to)))
+		case s.from != "":
+			err = files.WrapIO("remove", from, d.fsys.Remove(from))
+		default:
+			if err = d.fsys.SyncDir(d.path); err != nil {
+				err = files.WrapSync(d.path, err)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

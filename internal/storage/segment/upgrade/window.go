@@ -1,0 +1,143 @@
+package upgrade
+
+import (
+	"cmp"
+	"errors"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/storage/segment/files"
+)
+
+const (
+	windowBytes = 256 << 10
+	pageBytes   = 4 << 10
+	// largeBatch is the size above which a length must be proved before it gets memory.
+	largeBatch = 4 << 20
+
+	magicAt = 16 // the place of a batch's version
+	crcFrom = 21 // the first byte that its CRC covers
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// window reads a file through a buffer. Bytes that the disk has lost read as zeros, so that they
+// fail their checks like any other damage.
+type window struct {
+	file io.ReaderAt
+	size int64
+	pos  int64 // of buf
+	buf  []byte
+	read int64 // bytes so far
+	err  error // the first failure that is no damage; results mean nothing after it
+}
+
+func isLoss(err error) bool {
+	return errors.Is(err, syscall.EIO) || errors.Is(err, io.EOF) || files.DamageOf(err) != nil
+}
+
+// at returns n bytes, which are valid until the next call, or nil if they lie outside the file.
+func (w *window) at(pos, n int64) []byte {
+	if pos < 0 || pos+n > w.size {
+		return nil
+	}
+	if pos < w.pos || pos+n > w.pos+int64(len(w.buf)) {
+		size := min(max(n, windowBytes), w.size-pos)
+		w.pos, w.buf, w.read = pos, slices.Grow(w.buf[:0], int(size))[:size], w.read+size
+		if got, _ := w.file.ReadAt(w.buf, pos); got < len(w.buf) {
+			w.fillByPages()
+		}
+	}
+	return w.buf[pos-w.pos:][:n]
+}
+
+func (w *window) fillByPages() {
+	for rest, pos := w.buf, w.pos; len(rest) > 0 && w.err == nil; {
+		page := rest[:min(int64(len(rest)), pageBytes-pos%pageBytes)]
+		n, err := w.file.ReadAt(page, pos)
+		if clear(page[n:]); !isLoss(err) {
+			w.err = err
+		}
+		rest, pos = rest[len(page):], pos+int64(len(page))
+	}
+}
+
+// header returns the header at pos. ok says that it has the right version, and that its batch fits
+// into the file.
+func (w *window) header(pos int64) (h record.Header, ok bool) {
+	b := w.at(pos, record.BatchOverhead)
+	if b == nil || b[magicAt] != 2 {
+		return h, false
+	}
+	h, err := record.ParseHeader(b)
+	return h, err == nil && h.Size() >= record.BatchOverhead && pos+int64(h.Size()) <= w.size
+}
+
+// batch returns the batch whose header is at pos, or nil if it fails record.Check.
+func (w *window) batch(pos int64, h record.Header) []byte {
+	end := pos + int64(h.Size())
+	if h.Size() > largeBatch {
+		var crc uint32
+		for at := pos + crcFrom; at < end; at += windowBytes {
+			crc = crc32.Update(crc, castagnoli, w.at(at, min(windowBytes, end-at)))
+		}
+		if crc != h.CRC {
+			return nil
+		}
+	}
+	b := w.at(pos, end-pos)
+	if _, err := record.Check(b); err != nil {
+		return nil
+	}
+	return b
+}
+
+// failed reports whether err is an error, and notes it unless the file is merely lost.
+func (d *directory) failed(op, name string, err error) bool {
+	if err != nil && !isLoss(err) && !errors.Is(err, fs.ErrNotExist) {
+		d.err = cmp.Or(d.err, files.WrapIO(op, d.file(name), err))
+	}
+	return err != nil
+}
+
+func (d *directory) file(name string) string { return filepath.Join(d.path, d.present[name]) }
+
+func (d *directory) stat(name string) (info vfs.FileInfo, ok bool) {
+	if !d.has(name) {
+		return info, false
+	}
+	info, err := d.fsys.Stat(d.file(name))
+	return info, !d.failed("stat", name, err)
+}
+
+// with calls use for a file, unless it is lost.
+func (d *directory) with(name string, use func(w *window)) {
+	if !d.has(name) {
+		return
+	}
+	f, err := d.fsys.Open(d.file(name))
+	if d.failed("open", name, err) {
+		return
+	}
+	defer f.Close()
+	w := window{file: f}
+	if w.size, w.err = f.Size(); w.err == nil {
+		use(&w)
+	}
+	d.failed("read", name, w.err)
+}
+
+// maxSideFile bounds the bytes that are read of a side file.
+const maxSideFile = 256 << 20
+
+// content returns the bytes of a side file, or nil.
+func (d *directory) content(name string) (b []byte) {
+	d.with(name, func(w *window) { b = w.at(0, min(w.size, maxSideFile)) })
+	return b
+}

@@ -1,0 +1,62 @@
+package segment
+
+import (
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
+)
+
+// Uploads describes a log to those who copy it to a bucket, or fill it from there.
+type Uploads struct{ Log *Log }
+
+// BytesFrom returns the size of the batches from an offset on. It may lack those of one block, or
+// of one segment whose seal is unusable.
+func (u Uploads) BytesFrom(offset int64) (bytes int64) {
+	l := u.Log
+	var first reader
+	l.mu.RLock()
+	for _, s := range l.segs[segmentAt(l.segs, offset):] {
+		if s.row.Base >= offset {
+			bytes += s.row.End.Pos
+		} else {
+			first = newReader(l, s)
+		}
+	}
+	l.mu.RUnlock()
+	if first.s != nil && !first.waits {
+		from, to, _ := first.index.Block(offset) // With an error they are the nearest known borders.
+		if from.Offset == offset {
+			to = from
+		}
+		bytes += first.index.End.Pos - to.Pos
+	}
+	return bytes
+}
+
+// WrongTimes reports whether a header among the offsets [from, to) may not state the largest
+// timestamp of its records.
+func (u Uploads) WrongTimes(from, to int64) bool {
+	l := u.Log
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return slices.ContainsFunc(l.segs[segmentAt(l.segs, from):], func(s *segment) bool { return s.row.Base < to && s.row.WrongTimes })
+}
+
+// Epochs returns the leader epochs from the log's start on.
+func (u Uploads) Epochs() manifest.Epochs {
+	u.Log.mu.RLock()
+	defer u.Log.mu.RUnlock()
+	return slices.Clip(u.Log.head.Epochs)
+}
+
+// SkipTo lets a log without segments begin and end at a later offset.
+func (u Uploads) SkipTo(offset int64) {
+	l := u.Log
+	l.appendMu.Lock()
+	defer l.appendMu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.segs) == 0 {
+		l.head.Start = max(l.head.Start, offset)
+	}
+}

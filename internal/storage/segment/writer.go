@@ -1,0 +1,119 @@
+package segment
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/storage/segment/files"
+	"github.com/chronik-go/chronik/internal/storage/segment/seal"
+)
+
+// writer writes segments that are to replace others. Their files have unused names, and mean
+// nothing until a manifest lists them. The flush that returns this manifest stores their seals, and
+// syncs their names.
+type writer struct {
+	log     *Log
+	canWait bool         // see files.Cache.SetRoom
+	hasRoom bool         // the caller has checked the space
+	segs    []*segment   // the last one is being written
+	seal    seal.Builder // of that segment
+	buf     []byte       // its last batches, which are not in the file yet
+	written int64        // bytes in all files
+}
+
+// begin begins a segment. The one before has ended.
+func (w *writer) begin(base int64) error {
+	s, err := unusedSegment(w.log, base, true)
+	if err != nil {
+		return err
+	}
+	w.segs, w.seal = append(w.segs, s), seal.Builder{Geometry: w.log.head.Geometry, State: s.row.State}
+	return lostOutput(s.log.Write(true, nil, 0))
+}
+
+// lostOutput keeps the loss of an unfinished file from counting as damage of the log.
+func lostOutput(err error) error {
+	if files.DamageOf(err) != nil {
+		return fmt.Errorf("%w: %v", ErrReplaced, err)
+	}
+	return err
+}
+
+func (w *writer) last() *segment { return w.segs[len(w.segs)-1] }
+
+// add adds a sound batch. newest is the largest timestamp of its records.
+func (w *writer) add(h record.Header, batch []byte, newest int64) error {
+	if w.seal.End.Pos == 0 {
+		w.last().row.First = seal.HeaderTime(h)
+	}
+	w.seal.Add(h, batch, newest)
+	if w.buf = append(w.buf, batch...); len(w.buf) < chunkBytes {
+		return nil
+	}
+	return w.spill()
+}
+
+// spill writes buf, and has the kernel begin with it. Otherwise the write-ahead log would have to
+// wait behind the sync of a whole segment.
+func (w *writer) spill() error {
+	s, n := w.last(), int64(len(w.buf))
+	pos := w.seal.End.Pos - n
+	var err error
+	if !w.hasRoom {
+		err = w.log.env.Files.HasRoom(w.log.dir, n, w.canWait)
+	}
+	if err == nil {
+		_, err = statLog(s, pos) // a write behind a cut would hide it
+	}
+	if err == nil {
+		err = s.log.Write(false, w.buf, pos)
+	}
+	if err == nil {
+		s.startWriteback(pos, n)
+		w.buf, w.written = w.buf[:0], w.written+n
+	}
+	return lostOutput(err)
+}
+
+// end ends the segment at an offset, and syncs it. After a failed sync the log has failed.
+func (w *writer) end(offset int64) error {
+	if err := w.spill(); err != nil {
+		return err
+	}
+	s := w.last()
+	w.seal.End.Offset = offset
+	s.adopt(&w.seal)
+	s.close(w.seal.Geometry)
+	return lostOutput(w.log.fail(s.log.Sync()))
+}
+
+// installLocked puts the segments, which have all ended, in the place of old. The first of those
+// may have fallen below the log start meanwhile. If any other has left the log, it returns
+// ErrReplaced.
+func (w *writer) installLocked(old []*segment) error {
+	l := w.log
+	if err := l.writableLocked(); err != nil {
+		return err
+	}
+	old = old[segmentAt(old, l.head.Start):]
+	if len(old) == 0 || slices.ContainsFunc(old, func(s *segment) bool { return s.omittedBy != 0 }) {
+		return ErrReplaced
+	}
+	for _, s := range w.segs {
+		s.row.Written = old[segmentAt(old, s.row.End.Offset-1)].row.Written
+	}
+	at := slices.Index(l.segs, old[0])
+	l.exchangeLocked(at, at+len(old), w.segs)
+	l.trimLocked()
+	w.segs = nil
+	return nil
+}
+
+// drop deletes the files that were not installed.
+func (w *writer) drop() {
+	for _, s := range w.segs {
+		_ = s.remove() // or the next start does
+	}
+	w.segs, w.buf = nil, w.buf[:0]
+}

@@ -1,0 +1,112 @@
+package wal
+
+import (
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+
+	"github.com/chronik-go/chronik/internal/base/vfs"
+)
+
+// The anchor is a small file beside the log that states up to where the log was durable at some
+// moment. Blocks state this as well, but each only for the bytes before it. So a log that has lost
+// its end, for example because its last file was deleted or truncated, looks like a shorter log
+// without damage. The anchor shows the difference.
+//
+// It is written after each fdatasync of the log, before the writes are acknowledged, and synced
+// itself only by Close. So it is exact after a kill, and a lower bound after a power cut. An old
+// anchor, or none, is no error and proves nothing.
+const (
+	anchorName  = "DURABLE"
+	anchorMagic = "CHRONANC"
+	anchorSize  = 32
+)
+
+type anchor struct {
+	f      vfs.File // nil: none is written
+	stated pos      // the position in the file
+	warned bool     // of a failed write, which may recur with every commit
+}
+
+func encodeAnchor(x pos) []byte {
+	b := make([]byte, anchorSize)
+	copy(b, anchorMagic)
+	le.PutUint32(b[8:], formatVersion)
+	le.PutUint64(b[16:], uint64(x))
+	le.PutUint32(b[12:], crc32.Update(crc32.Checksum(b[:12], castagnoli), castagnoli, b[16:]))
+	return b
+}
+
+// readAnchor returns the position that the directory's anchor states, 0 if there is none or it is
+// damaged.
+func readAnchor(fsys vfs.FS, dir string) (pos, error) {
+	f, err := fsys.Open(filepath.Join(dir, anchorName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, fmt.Errorf("wal: %w", err)
+	}
+	defer func() { _ = f.Close() }() // read only
+	b := make([]byte, anchorSize)
+	if n, err := f.ReadAt(b, 0); n < anchorSize {
+		if err != nil && !errors.Is(err, io.EOF) {
+			return 0, fmt.Errorf("wal: read %s: %w", f.Name(), err)
+		}
+		return 0, nil
+	}
+	if string(b[:8]) != anchorMagic || le.Uint32(b[12:]) != crc32.Update(crc32.Checksum(b[:12], castagnoli), castagnoli, b[16:]) {
+		return 0, nil
+	}
+	if v := le.Uint32(b[8:]); v > formatVersion {
+		return 0, fmt.Errorf("%s: %w: version %d, this server knows %d", f.Name(), ErrNewerFormat, v, formatVersion)
+	}
+	return pos(le.Uint64(b[16:])), nil
+}
+
+// openAnchor opens the anchor for writing. It creates it, durably, if it is missing.
+func (l *Log) openAnchor() error {
+	name := filepath.Join(l.opt.Dir, anchorName)
+	f, err := l.opt.FS.OpenReadWrite(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		if f, err = l.opt.FS.Create(name); err == nil {
+			err = l.opt.FS.SyncDir(l.opt.Dir)
+		}
+	}
+	if err != nil {
+		if f != nil {
+			_ = f.Close()
+		}
+		return fmt.Errorf("wal: anchor: %w", err)
+	}
+	l.wr.anchor = anchor{f: f}
+	return nil
+}
+
+// putAnchor writes up to where the log is durable now. A failure is only logged, once: the anchor
+// merely helps to detect damage, and a disk that fails will fail the next commit, too.
+func (l *Log) putAnchor() {
+	a := &l.wr.anchor
+	if a.f == nil || a.stated == l.wr.durable {
+		return
+	}
+	a.stated = l.wr.durable
+	if _, err := a.f.WriteAt(encodeAnchor(a.stated), 0); err != nil && !a.warned {
+		a.warned = true
+		l.opt.Logger.Warn("cannot note how far the log is durable", slog.String("file", a.f.Name()), slog.Any("error", err))
+	}
+}
+
+func (l *Log) closeAnchor() error {
+	a := &l.wr.anchor
+	if a.f == nil {
+		return nil
+	}
+	err := a.f.Close()
+	a.f = nil
+	return err
+}

@@ -1,0 +1,433 @@
+package wal
+
+import (
+	"fmt"
+	"io"
+	"log/slog"
+	"sort"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/storage/extent"
+)
+
+// Log is a node's write-ahead log. Methods are safe for concurrent use.
+//
+// Lock order: stepMu, mu, a Group's mu, fileSet.mu. Done callbacks, OnFatal and OnPinned are called
+// with only stepMu held. For a Prefetch, OnPinned is called with only background.stepMu held. The
+// callbacks may call any method of the log except Step, StepBackground and Close.
+type Log struct {
+	opt  Options
+	lock io.Closer
+
+	mu   sync.Mutex
+	wake *sync.Cond // of mu; wakes the writer
+	pending
+	groups  map[uint64]*Group
+	removed map[uint64]*tombstone
+	err     error // the failure that stopped the log
+	closed  bool
+
+	stepMu sync.Mutex
+	wr     writer
+
+	files   fileSet
+	extents *extent.Pool
+	back    background
+	cache   cache
+
+	committingSince atomic.Int64  // when the oldest write of the group commit under way was queued (UnixNano); 0: there is none
+	endHint         atomic.Uint64 // writer.end, for StepBackground
+	durableHint     atomic.Uint64 // writer.durable, for the Scrubber
+	stats           counters
+
+	started  bool // Start has been called; mu guards it
+	wg       sync.WaitGroup
+	sealer   clock.Timer // sets sealDue; see armSeal; stepMu guards it
+	idler    clock.Timer // sets idleDue; see awaitIdle; stepMu guards it
+	fatal    sync.Once   // calls OnFatal
+	closing  sync.Once
+	closeErr error
+}
+
+// pending is the work for the next Step. Log.mu guards it.
+type pending struct {
+	queue   []*item
+	queued  int64     // payload bytes in queue
+	queueAt time.Time // when the first item of queue was added
+	idleDue bool      // Step is to end the extents of groups that write nothing (endIdleExtents)
+	sealDue bool      // Step is to write a block which states that the last writes are durable (armSeal)
+	stepDue bool      // the log has failed, and Step is to pass that on although the queue may be empty
+	discard uint32    // Step is to get rid of the files up to this one (noteUnreadable); 0: of none
+	marked  marked
+}
+
+// tombstone stands for a removed group until no file has records of it any more. That is when the
+// file with the removal record has been freed, because the oldest files are freed first.
+type tombstone struct {
+	count *counter
+	pos   pos // of the removal record; 0: it is queued
+	// retired: that file has been freed, but the index of a file up to pos may still list the
+	// group. If its numbers began again, such an index could hide the loss of its first records.
+	retired bool
+}
+
+// item is a queued write.
+type item struct {
+	kind    Kind // KindEntry for any Write without Install
+	group   uint64
+	g       *Group     // nil if there is nothing to write: err is set, or a later checkpoint exists
+	tomb    *tombstone // of KindRemove
+	hs      raftpb.HardState
+	mark    uint64 // written with hs: see caching.go
+	hasHS   bool
+	cp      *Checkpoint
+	damage  *Damage
+	entries []raftpb.Entry
+	writeNo uint64 // number of the write among the staged writes of the group
+	sync    bool
+	within  time.Duration // Write.SyncWithin
+	done    func(error)
+	err     error
+
+	hsPos, cpPos pos
+	places       []extent.Place // where its entries' data goes; nil: all of it into the log
+	locFrom      int            // its entries' locations are writer.arena[locFrom:locTo]
+	locTo        int
+}
+
+type counters struct {
+	commits, writes, syncs, bytes, placed, switches, recycled, carried, carriedBytes, coldReads, lastSync atomic.Uint64
+}
+
+// Groups returns the ids of all groups, ascending.
+func (l *Log) Groups() []uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.groupIDs()
+}
+
+func (l *Log) groupIDs() []uint64 {
+	ids := make([]uint64, 0, len(l.groups))
+	for id := range l.groups {
+		ids = append(ids, id)
+	}
+	sort.Slice(ids, func(i, j int) bool { return ids[i] < ids[j] })
+	return ids
+}
+
+// Removed says whether the group was removed and the files may still have records of it. Without
+// such records it returns false, as for a group that never existed.
+func (l *Log) Removed(group uint64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	t := l.removed[group]
+	return t != nil && !t.retired
+}
+
+// Group returns a group, nil if there is none with this id.
+func (l *Log) Group(id uint64) *Group {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.groups[id]
+}
+
+// Create creates a group with the hard state {Term: cp.Term, Commit: cp.Index}, whose entries begin
+// at cp.Index+1. done, if set, is called by Step once that is durable. A removed group may be
+// created again. Errors: ErrGroupExists, ErrClosed.
+func (l *Log) Create(id uint64, cp Checkpoint, done func(error)) (*Group, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed {
+		return nil, ErrClosed
+	}
+	if l.groups[id] != nil {
+		return nil, fmt.Errorf("%w: group %d", ErrGroupExists, id)
+	}
+	count := &counter{id: id}
+	if t := l.removed[id]; t != nil {
+		count = t.count
+		delete(l.removed, id)
+	}
+	g := &Group{id: id, log: l, count: count, hs: raftpb.HardState{Term: cp.Term, Commit: cp.Index}}
+	g.resetTo(cp)
+	g.locFirst = cp.Index + 1
+	l.groups[id] = g
+	l.enqueue(&item{kind: KindCreate, group: id, g: g, hs: g.hs, hasHS: true, cp: &cp, sync: true, done: done}, int64(cp.size()))
+	return g, nil
+}
+
+// Append queues a write. It never blocks, and the log does not bound the queue: callers bound their
+// outstanding writes, which Stats.QueuedBytes shows. w.Entries and their data must not be changed
+// afterwards.
+//
+// A write that the log can't accept (ErrUnknownGroup, ErrOutOfOrder, ErrDamaged) changes nothing.
+// Its Done gets the error from Step, in order with the other writes. After Close, Done is called at
+// once with ErrClosed.
+func (l *Log) Append(w Write) {
+	it := &item{kind: KindEntry, group: w.Group, entries: w.Entries, cp: w.Install, sync: w.Sync, within: w.SyncWithin, done: w.Done}
+	if !raft.IsEmptyHardState(w.HardState) {
+		it.hs, it.hasHS = w.HardState, true
+	}
+	if it.cp != nil {
+		it.kind = KindInstall
+	}
+	var bytes int64
+	for i := range w.Entries {
+		bytes += entryBytes(&w.Entries[i])
+	}
+	l.mu.Lock()
+	if l.closed {
+		l.mu.Unlock()
+		it.finish(ErrClosed)
+		return
+	}
+	if it.g = l.groups[w.Group]; it.g == nil {
+		it.err = fmt.Errorf("%w: %d", ErrUnknownGroup, w.Group)
+	} else if it.err = it.g.stage(it); it.err != nil {
+		it.g = nil
+	}
+	g := it.g
+	if g != nil && it.mark != 0 && it.sync {
+		l.marked.add(l, g)
+	}
+	l.enqueue(it, bytes)
+	l.mu.Unlock()
+	if g != nil && len(w.Entries) > 0 {
+		l.cache.push(ticket{g: g, index: w.Entries[len(w.Entries)-1].Index, bytes: bytes})
+	}
+}
+
+// Checkpoint records that a group's state at cp.Index is durable, elsewhere or in cp.State. A
+// restart then begins there, and entries up to cp.Index need not be kept. done, if set, is called
+// by Step once the checkpoint is durable. Without done no fsync is requested.
+//
+// A checkpoint at the index of the group's latest one replaces that if their local parts differ.
+// An earlier one is ignored; if it has a local part, done gets ErrOutOfOrder.
+func (l *Log) Checkpoint(group uint64, cp Checkpoint, done func(error)) {
+	it := &item{kind: KindCheckpoint, group: group, cp: &cp, sync: done != nil, done: done}
+	l.mu.Lock()
+	if l.closed {
+		l.mu.Unlock()
+		it.finish(ErrClosed)
+		return
+	}
+	defer l.mu.Unlock()
+	if it.g = l.groups[group]; it.g == nil {
+		it.err = fmt.Errorf("%w: %d", ErrUnknownGroup, group)
+	} else {
+		it.g.stageCheckpoint(it)
+	}
+	l.enqueue(it, int64(cp.size()))
+}
+
+// MarkDamaged records durably that a group is damaged, for damage that recovery would not detect.
+// From then on the group accepts only Remove, also after a restart. done, if set, is called by Step
+// once that is durable. If the group is damaged already, its Damage stays the same.
+func (l *Log) MarkDamaged(group uint64, d Damage, done func(error)) {
+	it := &item{kind: KindFullBegin, group: group, sync: true, done: done} // the same records as for a group that is carried forward
+	l.mu.Lock()
+	if l.closed {
+		l.mu.Unlock()
+		it.finish(ErrClosed)
+		return
+	}
+	defer l.mu.Unlock()
+	if it.g = l.groups[group]; it.g == nil {
+		it.err = fmt.Errorf("%w: %d", ErrUnknownGroup, group)
+	} else {
+		it.g.stageDamage(it, d)
+	}
+	l.enqueue(it, 0)
+}
+
+// Remove removes a group. Its memory is freed at once. done, if set, is called by Step once the
+// removal is durable. Removing an unknown group is no error.
+func (l *Log) Remove(group uint64, done func(error)) {
+	it := &item{kind: KindRemove, group: group, sync: true, done: done}
+	l.mu.Lock()
+	if l.closed {
+		l.mu.Unlock()
+		it.finish(ErrClosed)
+		return
+	}
+	defer l.mu.Unlock()
+	if it.g = l.groups[group]; it.g != nil {
+		delete(l.groups, group)
+		it.tomb = &tombstone{count: it.g.count}
+		l.removed[group] = it.tomb
+		it.g.mu.Lock()
+		it.g.gone = true
+		it.g.placer = nil // queued items still refer to the group, and through the placer to the partition
+		it.g.dropMemory()
+		it.g.first = it.g.last + 1
+		it.g.mu.Unlock()
+		l.cache.forget(it.g)
+	}
+	l.enqueue(it, 0)
+}
+
+// enqueue adds an item to the writer's queue. mu must be held.
+func (l *Log) enqueue(it *item, bytes int64) {
+	if len(l.queue) == 0 {
+		l.queueAt = l.opt.Clock.Now()
+	}
+	l.queue = append(l.queue, it)
+	l.queued += bytes
+	l.wake.Signal()
+}
+
+func (it *item) finish(err error) {
+	if it.done != nil {
+		it.done(err)
+	}
+}
+
+// Stalled returns how long the oldest unfinished write has been waiting, 0 if there is none. More
+// than a second means that the disk is failing or overloaded.
+func (l *Log) Stalled() time.Duration {
+	if at := l.committingSince.Load(); at != 0 {
+		return max(0, l.opt.Clock.Now().Sub(time.Unix(0, at)))
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.queue) == 0 {
+		return 0
+	}
+	return max(0, l.opt.Clock.Now().Sub(l.queueAt))
+}
+
+// Stats returns the log's current statistics.
+func (l *Log) Stats() Stats {
+	s := Stats{MaxBytes: l.opt.MaxBytes, CacheBytes: l.cache.bytes.Load(),
+		Commits: l.stats.commits.Load(), Writes: l.stats.writes.Load(), Syncs: l.stats.syncs.Load(),
+		BytesWritten: l.stats.bytes.Load(), ExtentBytes: l.stats.placed.Load(), Switches: l.stats.switches.Load(), Recycled: l.stats.recycled.Load(),
+		Carried: l.stats.carried.Load(), CarriedBytes: l.stats.carriedBytes.Load(), ColdReads: l.stats.coldReads.Load(), LastSync: time.Duration(l.stats.lastSync.Load())}
+	l.mu.Lock()
+	s.Groups, s.QueuedBytes, s.Err = len(l.groups), l.queued, l.err
+	l.mu.Unlock()
+	l.files.stats(&s)
+	s.SpaceErr = l.back.spaceErr()
+	return s
+}
+
+// Start runs Step and StepBackground in a goroutine each. Close ends them.
+func (l *Log) Start() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.started || l.closed {
+		return
+	}
+	l.started = true
+	l.wg.Add(2)
+	go l.runWriter()
+	go l.runBackground()
+}
+
+// due says whether Step has something to do. Log.mu must be held.
+func (p *pending) due() bool {
+	return len(p.queue) > 0 || p.stepDue || p.sealDue || p.idleDue || p.discard != 0
+}
+
+// Ready says whether Step has something to do.
+func (l *Log) Ready() bool {
+	l.mu.Lock()
+	ready := l.due()
+	l.mu.Unlock()
+	return ready
+}
+
+func (l *Log) runWriter() {
+	defer l.wg.Done()
+	for {
+		for l.Step() {
+		}
+		l.mu.Lock()
+		for !l.closed && !l.due() {
+			l.wake.Wait()
+		}
+		finished := l.closed && len(l.queue) == 0
+		l.mu.Unlock()
+		if finished {
+			return
+		}
+	}
+}
+
+// Close writes and syncs the queued writes, and unlocks the directory. Later writes get ErrClosed.
+// If a failure has stopped the log, Close returns it. Close may be called again.
+func (l *Log) Close() error {
+	l.closing.Do(func() {
+		l.mu.Lock()
+		l.marked.close(l)
+		l.closed = true
+		l.wake.Broadcast()
+		l.mu.Unlock()
+		l.back.stop()
+		l.wg.Wait()
+		for l.Step() {
+		}
+		l.stepMu.Lock()
+		defer l.stepMu.Unlock()
+		for _, t := range []clock.Timer{l.sealer, l.idler, l.wr.flusher.timer} {
+			if t != nil {
+				t.Stop()
+			}
+		}
+		l.closeErr = l.finishFiles()
+	})
+	return l.closeErr
+}
+
+// finishFiles syncs the log, and appends a block which states that everything before it is durable.
+// Then it closes the files.
+func (l *Log) finishFiles() error {
+	err := l.failure()
+	if err == nil {
+		if err = l.endExtents(); err == nil {
+			err = l.stateDurable()
+		}
+		if err == nil && l.wr.anchor.f != nil {
+			l.putAnchor()
+			err = l.wr.anchor.f.Sync()
+		}
+	}
+	if cerr := l.closeAnchor(); err == nil && cerr != nil {
+		err = fmt.Errorf("wal: close anchor: %w", cerr)
+	}
+	l.extents.Close(l.usedExtents())
+	l.files.close()
+	if cerr := l.lock.Close(); err == nil && cerr != nil {
+		err = fmt.Errorf("wal: unlock: %w", cerr)
+	}
+	return err
+}
+
+// Reuse takes over the file of a deleted segment, to write the data of busy groups over it: see
+// extent.Pool.Reuse.
+func (l *Log) Reuse(name string, sent time.Time) bool {
+	return l.failure() == nil && l.extents.Reuse(name, sent)
+}
+
+func (l *Log) failure() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.err
+}
+
+// fail stops the log for good. The current or the next Step passes the error to all pending writes.
+func (l *Log) fail(err error) {
+	l.mu.Lock()
+	if l.err == nil {
+		l.err = fmt.Errorf("wal: stopped: %w", err)
+		l.opt.Logger.Error("the write-ahead log has stopped; the node cannot go on", slog.String("dir", l.opt.Dir), slog.Any("error", err))
+		l.stepDue = true
+		l.wake.Signal()
+	}
+	l.mu.Unlock()
+}

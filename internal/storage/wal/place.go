@@ -1,0 +1,603 @@
+package wal
+
+import (
+	"errors"
+	"log/slog"
+	"slices"
+	"syscall"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/chronik-go/chronik/internal/base/probe"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/storage/extent"
+)
+
+var (
+	probeCut     = probe.New("entries in an extent were cut off for a new leader")
+	probeCutBack = probe.New("a new leader replaced entries in several extents")
+	probeNoSpace = probe.New("a busy group's entries went into the log, because the disk was full")
+)
+
+// The data of a busy group's entries goes to extents (package extent), and the log's blocks only
+// say where it is. Here the writer decides which entries go there.
+//
+//   - A group gets an extent when it writes much. The extent ends when the group writes little,
+//     when the state machine wants another file, or when entries are replaced. An extent has no
+//     gaps: it holds all data that the state machine keeps, from its first entry to its last.
+//   - Its bytes are synced together with the block that refers to them. After a power cut, a block
+//     without them is an unfinished write (replay.unwritten).
+//   - The log releases it when it has ended and a checkpoint covers its entries.
+
+// Placer is implemented by a state machine that keeps the data of its entries in files.
+type Placer interface {
+	// Place says whether an entry's data may be appended to a file that has size bytes of earlier
+	// entries; with size 0, whether it may begin a file. The log's writer calls it, in the order of
+	// the entries.
+	Place(data []byte, size int64) Placement
+}
+
+// Placement is the answer of a Placer.
+type Placement uint8
+
+// The answers of a Placer.
+const (
+	NotKept     Placement = iota // the state machine does not keep this data in files
+	AnotherFile                  // it belongs into another file
+	ThisFile
+	ThisFileUnread // and nobody will read it soon, so it need not be in the page cache
+)
+
+const (
+	rateWindow = time.Second
+	// idleAfter is how long after a group's last write its extent ends. A group that writes in
+	// bursts continues in the same extent, because each extent becomes a segment.
+	idleAfter = time.Minute
+	// The log is loaded if all groups together write loadedExtents*ExtentBytes within a second.
+	loadedExtents = 2
+	// A piece is what a group writes in one group commit. It is large from ExtentBytes/largePiece
+	// on, by default 32 KiB. Writing that twice takes a disk about as long as one more sync.
+	largePiece = 128
+	// An extent ends when its group is this many times below both thresholds.
+	slack = 4
+	// Direct writes pay for pieces from ExtentBytes/directPiece on, by default 512 KiB.
+	directPiece = 8
+	// mostWrites is how many extents are written at a time.
+	mostWrites = 8
+)
+
+// placed is an extent and the entries in it. Group.mu guards the indexes, and only the writer
+// changes them.
+type placed struct {
+	*extent.File
+	first, last uint64
+	obsolete    bool // a record that is being written replaces all its entries
+
+	// Only the writer uses these, for the group commit under way.
+	staged []stagedEntry
+	way    extent.Way
+	wrote  int64 // bytes
+	err    error // of the write
+}
+
+type stagedEntry struct {
+	index uint64
+	off   int64
+}
+
+// extentWriter is the part of the writer that is about extents.
+type extentWriter struct {
+	none    time.Time // no extents are begun before this time, because the last attempt has failed
+	rate    rate      // of all groups that may have extents, together
+	written []*placed // extents to which the present group commit writes
+	ends    []*placed // extents that the present group commit ends
+	cuts    []cut
+	grown   []*Group // groups whose extent has grown by another FileBytes
+	added   int64    // bytes put into extents since the live ones of all groups were counted
+	waiting bool     // the timer that sets idleDue is running
+	// abandoned: the present group commit replaces entries in extents, perhaps even some that it
+	// writes itself.
+	abandoned bool
+	kept      []*extent.File // extents that could not be released, because the log has failed
+}
+
+// cut says that the entries behind the first size bytes of an extent are replaced.
+type cut struct {
+	*placed
+	size int64
+}
+
+// SetPlacer lets the group use extents. It must not be called while the group has one.
+func (g *Group) SetPlacer(p Placer) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.placer = p
+}
+
+// Placed returns where the data of an entry is, the zero value if it is in no extent.
+func (g *Group) Placed(index uint64) extent.Place {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if index < g.locFirst || index >= g.locFirst+uint64(len(g.locs)) {
+		return extent.Place{}
+	}
+	c := g.locs[index-g.locFirst]
+	x := g.extentOf(index)
+	if !c.placed() || x == nil {
+		return extent.Place{}
+	}
+	return extent.Place{File: x.File, Off: int64(c.off)}
+}
+
+// extentOf returns the extent that holds an entry, nil if none does. mu must be held.
+func (g *Group) extentOf(index uint64) *placed {
+	for _, x := range slices.Backward(g.extents) {
+		if index >= x.first && index <= x.last {
+			return x
+		}
+	}
+	return nil
+}
+
+// placeEntries writes the data of busy groups' entries to their extents. syncActive makes it
+// durable, with the blocks that refer to it.
+func (l *Log) placeEntries(items []*item) error {
+	w := &l.wr
+	for _, it := range items {
+		if it.err == nil && it.g != nil {
+			l.place(it)
+		}
+	}
+	w.extents.write()
+	for _, x := range w.extents.written {
+		if errors.Is(x.err, syscall.ENOSPC) {
+			l.leaveInLog(x, items)
+			continue
+		}
+		if x.err != nil {
+			return x.err
+		}
+		l.stats.placed.Add(uint64(x.wrote))
+		if f := x.Unsynced(); !slices.Contains(w.unsynced, f) { // cached writes may have added it
+			w.unsynced = append(w.unsynced, f)
+		}
+	}
+	return nil
+}
+
+// write writes what is staged in the extents.
+func (w *extentWriter) write() {
+	if len(w.written) == 0 {
+		return
+	}
+	files := make([]vfs.File, len(w.written))
+	for i, x := range w.written {
+		if files[i] = x.Unsynced(); len(files) > 1 && x.way == extent.Buffered {
+			x.way = extent.Early // the disk gets the data of all before the syncs add metadata
+		}
+	}
+	vfs.Together(files, mostWrites, func(i int) {
+		x := w.written[i]
+		x.wrote, x.err = x.Write(x.way)
+	})
+}
+
+// place chooses which entries of an item go into an extent.
+func (l *Log) place(it *item) {
+	g := it.g
+	switch {
+	case it.kind == KindCheckpoint:
+		return
+	case it.kind != KindEntry:
+		l.replaceExtents(g)
+		return
+	case len(it.entries) == 0:
+		return
+	}
+	g.mu.Lock()
+	placer := g.placer
+	g.mu.Unlock()
+	if placer == nil {
+		return
+	}
+	busy := l.measure(g, it)
+	direct := it.sync && g.rate.piece() >= l.opt.ExtentBytes/directPiece // a cached write must not wait for the disk
+	l.cutExtents(g, it.entries[0].Index)
+	for i := range it.entries {
+		e := &it.entries[i]
+		if e.Type != raftpb.EntryNormal || len(e.Data) == 0 {
+			continue
+		}
+		fits := AnotherFile
+		if g.extent != nil {
+			if fits = placer.Place(e.Data, g.extent.Size()); fits == AnotherFile {
+				l.endExtent(g)
+			}
+		}
+		if fits == AnotherFile && busy {
+			fits = placer.Place(e.Data, 0)
+		}
+		if fits == NotKept || fits == AnotherFile || g.extent == nil && !l.beginExtent(g) {
+			continue
+		}
+		if it.places == nil {
+			it.places = make([]extent.Place, len(it.entries))
+		}
+		it.places[i], g.extent.way = l.put(g, e), extent.Buffered
+		if fits == ThisFileUnread && direct {
+			g.extent.way = extent.Direct
+		}
+	}
+}
+
+// measure adds an item to the group's write rate, and says whether the group writes enough for an
+// extent. It ends the extent of a group that writes little.
+//
+// An extent saves bytes, and costs a sync in each group commit. The size of a group's pieces tells
+// which the disk is short of, however fast it is: if it can't take the bytes, writes wait for each
+// other, and the pieces grow. They count only under load, and after a run of writes, because
+// each extent makes a segment.
+func (l *Log) measure(g *Group, it *item) (busy bool) {
+	now, commit, n := l.opt.Clock.Now(), l.stats.commits.Load(), int64(0)
+	for i := range it.entries {
+		n += int64(len(it.entries[i].Data))
+	}
+	fast, large := l.opt.ExtentBytes, l.opt.ExtentBytes/largePiece
+	all := &l.wr.extents.rate
+	all.add(now, commit, n)
+	if g.rate.add(now, commit, n) && g.extent != nil && g.rate.last.bytes < fast/slack && g.rate.piece() < large/slack {
+		l.endExtent(g)
+	}
+	loaded := max(all.now.bytes, all.last.bytes) >= loadedExtents*fast
+	return g.rate.now.bytes >= fast || loaded && g.rate.piece() >= large && g.rate.run >= fast/slack
+}
+
+// put stages an entry's data in the group's extent.
+func (l *Log) put(g *Group, e *raftpb.Entry) extent.Place {
+	x := g.extent
+	if len(x.staged) == 0 {
+		l.wr.extents.written = append(l.wr.extents.written, x)
+	}
+	at := extent.Place{File: x.File, Off: x.Stage(e.Data)}
+	if x.Size()/l.opt.FileBytes != at.Off/l.opt.FileBytes {
+		l.wr.extents.grown = append(l.wr.extents.grown, g)
+	}
+	l.wr.extents.added += int64(len(e.Data))
+	x.staged = append(x.staged, stagedEntry{e.Index, at.Off})
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if x.first == 0 {
+		x.first = e.Index
+	}
+	x.last = e.Index
+	return at
+}
+
+// beginExtent takes an extent for the group. Without one the group's entries go into the log.
+func (l *Log) beginExtent(g *Group) bool {
+	now := l.opt.Clock.Now()
+	if now.Before(l.wr.extents.none) {
+		return false
+	}
+	f, err := l.extents.Take()
+	if errors.Is(err, extent.ErrAllTaken) {
+		return false
+	}
+	if err != nil {
+		l.opt.Logger.Warn("a busy group's entries are written twice, because it can't have a file of its own", slog.Uint64("group", g.id), slog.Any("error", err))
+		l.wr.extents.none = now.Add(retryInterval)
+		return false
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.extent = &placed{File: f}
+	g.extents = append(g.extents, g.extent)
+	l.awaitIdle()
+	return true
+}
+
+// awaitIdle has Step look for extents in which nothing is written any more.
+func (l *Log) awaitIdle() {
+	if l.wr.extents.waiting {
+		return
+	}
+	if l.wr.extents.waiting = true; l.idler != nil {
+		l.idler.Reset(idleAfter)
+		return
+	}
+	l.idler = l.opt.Clock.AfterFunc(idleAfter, func() {
+		l.mu.Lock()
+		l.idleDue = true
+		l.wake.Signal()
+		l.mu.Unlock()
+	})
+}
+
+// endIdleExtents ends the extents of groups that have written nothing since idleAfter.
+func (l *Log) endIdleExtents() error {
+	l.wr.extents.waiting = false
+	now := l.opt.Clock.Now()
+	for _, id := range l.Groups() {
+		g := l.Group(id)
+		if g == nil || g.extent == nil {
+			continue
+		}
+		if now.Sub(g.rate.since) < idleAfter {
+			l.awaitIdle()
+			continue
+		}
+		l.endExtent(g)
+	}
+	if err := l.finishExtents(); err != nil {
+		return err
+	}
+	l.releaseCovered()
+	return nil
+}
+
+// endExtent stops writes to the group's extent. finishExtents ends the extent once the group commit
+// is written.
+func (l *Log) endExtent(g *Group) {
+	l.wr.extents.ends = append(l.wr.extents.ends, g.extent)
+	g.extent, g.rate.run = nil, 0
+}
+
+// cutExtents notes that the group's entries from index on are replaced, so that finishExtents cuts
+// them off their extents. If the extent that is being written has some of them, it ends.
+func (l *Log) cutExtents(g *Group, index uint64) {
+	before := len(l.wr.extents.cuts)
+	for _, x := range slices.Backward(g.extents) {
+		if x.last < index {
+			return
+		}
+		if x == g.extent {
+			l.endExtent(g)
+		}
+		g.mu.Lock()
+		size := g.placedFrom(x, index)
+		x.last = index - 1
+		g.mu.Unlock()
+		if size < x.Size() { // otherwise the replaced entries have no data in the extent
+			if len(l.wr.extents.cuts) > before {
+				probeCutBack.Reached()
+			}
+			l.wr.extents.cuts = append(l.wr.extents.cuts, cut{x, size})
+			l.wr.extents.abandoned = true
+		}
+	}
+}
+
+// placedFrom returns where the entries from index on begin in an extent. mu must be held.
+func (g *Group) placedFrom(x *placed, index uint64) int64 {
+	published := x.last + 1 // entries below have their location in locs, if they have one
+	if len(x.staged) > 0 {
+		published = x.staged[0].index
+	}
+	for i := max(index, x.first, g.locFirst); i < min(published, g.locFirst+uint64(len(g.locs))); i++ {
+		if c := g.locs[i-g.locFirst]; c.placed() {
+			return int64(c.off)
+		}
+	}
+	for _, e := range x.staged {
+		if e.index >= index {
+			return e.off
+		}
+	}
+	return x.Size()
+}
+
+// replaceExtents ends the group's extent, and marks all of its extents as obsolete: the item that
+// is being written replaces their entries.
+func (l *Log) replaceExtents(g *Group) {
+	if g.extent != nil {
+		l.endExtent(g)
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, x := range g.extents {
+		x.obsolete, l.wr.extents.abandoned = true, true
+	}
+}
+
+// leaveInLog puts the entries that the present group commit adds to an extent into the log instead,
+// because the disk is full. The log has space: its files are made ahead.
+func (l *Log) leaveInLog(x *placed, items []*item) {
+	probeNoSpace.Reached()
+	var g *Group
+	for _, it := range items {
+		for i := range it.places {
+			if it.places[i].File == x.File {
+				it.places[i], g = extent.Place{}, it.g
+			}
+		}
+	}
+	if g.extent == x {
+		l.endExtent(g)
+	}
+	g.mu.Lock()
+	x.last = min(x.last, x.staged[0].index-1)
+	g.mu.Unlock()
+	x.staged = x.staged[:0]
+	l.wr.extents.none = l.opt.Clock.Now().Add(retryInterval)
+}
+
+// finishExtents ends and cuts extents as the present group commit requires. It runs after the
+// commit was written, and before any Done is called. If entries are replaced, a durable block first
+// states that the group commit is durable (extent's rule 3).
+func (l *Log) finishExtents() error {
+	w := &l.wr.extents
+	if w.abandoned {
+		if err := l.stateDurable(); err != nil {
+			return err
+		}
+	}
+	for _, x := range w.ends {
+		if err := x.End(); err != nil {
+			return err
+		}
+	}
+	for _, c := range w.cuts {
+		probeCut.Reached()
+		if err := c.Cut(min(c.size, c.Size())); err != nil {
+			return err
+		}
+	}
+	for _, x := range w.written {
+		x.staged = x.staged[:0]
+	}
+	clear(w.written)
+	clear(w.ends)
+	clear(w.cuts)
+	w.written, w.ends, w.cuts, w.abandoned = w.written[:0], w.ends[:0], w.cuts[:0], false
+	return nil
+}
+
+// stateDurable makes everything durable that was written, and then a block which states that.
+func (l *Log) stateDurable() error {
+	if err := l.syncActive(); err != nil {
+		return err
+	}
+	if err := l.writeEmpty(); err != nil {
+		return err
+	}
+	return l.syncActive()
+}
+
+// unneededExtents takes the extents that are not needed any more from the group. mu must be held.
+func (g *Group) unneededExtents(history int64) (free []*extent.File) {
+	var later int64 // bytes in the extents after x
+	for _, x := range g.extents {
+		later += x.Size()
+	}
+	keep := g.extents[:0]
+	for _, x := range g.extents {
+		later -= x.Size()
+		// The entries of an ended extent are readable until the group has written enough after
+		// it, for followers that are a little behind.
+		old := g.extent == nil || later >= history
+		switch {
+		case x == g.extent:
+		case x.obsolete || x.last < g.locFirst || x.last < x.first:
+			free = append(free, x.File)
+			continue
+		case x.last <= g.w.cpIndex && old:
+			g.trimLocs(x.last + 1)
+			free = append(free, x.File)
+			continue
+		}
+		keep = append(keep, x)
+	}
+	clear(g.extents[len(keep):])
+	g.extents = keep
+	return free
+}
+
+// releaseCovered releases the extents of all groups that are not needed any more.
+func (l *Log) releaseCovered() {
+	var free []*extent.File
+	for _, id := range l.Groups() {
+		if g := l.Group(id); g != nil && len(g.extents) > 0 {
+			g.mu.Lock()
+			free = append(free, g.unneededExtents(l.opt.Limits.ExtentHistory)...)
+			g.mu.Unlock()
+		}
+	}
+	l.release(free)
+}
+
+// freeExtents releases the extents that the items' groups do not need any more.
+func (l *Log) freeExtents(items []*item) {
+	var free []*extent.File
+	for _, it := range items {
+		if it.g != nil && it.kind != KindEntry {
+			it.g.mu.Lock()
+			free = append(free, it.g.unneededExtents(l.opt.Limits.ExtentHistory)...)
+			it.g.mu.Unlock()
+		}
+	}
+	l.release(free)
+}
+
+// release gives extents back to the pool, which removes them. The records that say that they are
+// not needed are synced first. If that fails, a restart may need the extents, so they stay until
+// then.
+//
+// No block may state that sync yet, so a cut of the extent could make a cached block look
+// unfinished after a power cut. A segment cuts only an extent of which it lacks a part, and it has
+// all entries below a checkpoint. Extents released for another reason need stateDurable first.
+func (l *Log) release(free []*extent.File) {
+	if len(free) == 0 {
+		return
+	}
+	if err := l.syncActive(); err != nil {
+		l.wr.extents.kept = append(l.wr.extents.kept, free...)
+		l.fail(err)
+		return
+	}
+	l.extents.Release(free)
+}
+
+// askForCheckpoints asks groups for a checkpoint if they have written much to extents since their
+// last one, because a restart copies these entries.
+func (l *Log) askForCheckpoints() {
+	for _, g := range l.wr.extents.grown {
+		g.mu.Lock()
+		live, last := g.liveBytes(l.opt.MaxBytes/2), g.locFirst+uint64(len(g.locs))-1
+		g.mu.Unlock()
+		if live > l.opt.MaxBytes/2 {
+			l.opt.OnPinned(g.id, last)
+		}
+	}
+	clear(l.wr.extents.grown)
+	l.wr.extents.grown = l.wr.extents.grown[:0]
+	if l.wr.extents.added >= l.opt.MaxBytes/4 {
+		l.wr.extents.added = 0
+		l.boundCopies()
+	}
+}
+
+// endExtents ends the extents of all groups, because the log is being closed.
+func (l *Log) endExtents() error {
+	for _, id := range l.Groups() {
+		if g := l.groups[id]; g.extent != nil {
+			l.endExtent(g)
+		}
+	}
+	return l.finishExtents()
+}
+
+// usedExtents returns the extents of all groups, and those that could not be released.
+func (l *Log) usedExtents() (used []*extent.File) {
+	used = append(used, l.wr.extents.kept...)
+	for _, id := range l.Groups() {
+		for _, x := range l.groups[id].extents {
+			used = append(used, x.File)
+		}
+	}
+	return used
+}
+
+// encodePlace returns the inline part of a KindPlaced record. sum is the data's checksum.
+func encodePlace(at extent.Place, data []byte, sum uint32) []byte {
+	b := make([]byte, placeInline)
+	le.PutUint32(b[0:], at.File.Number())
+	le.PutUint32(b[4:], uint32(len(data)))
+	le.PutUint32(b[8:], sum)
+	le.PutUint64(b[16:], uint64(at.Off))
+	return b
+}
+
+// placeInline is the size of the inline part of a KindPlaced record: number of the extent (4
+// bytes), size (4), checksum (4), zero (4), offset (8).
+const placeInline = 24
+
+// decodePlace returns the extent of a KindPlaced record, and the location of its data. c is the
+// location of the record.
+func decodePlace(b []byte, c loc) (number uint32, _ loc, ok bool) {
+	if len(b) < placeInline {
+		return 0, c, false
+	}
+	c.off, c.size, c.crc = uint32(le.Uint64(b[16:])), le.Uint32(b[4:])&maxEntrySize|locPlaced, le.Uint32(b[8:])
+	return le.Uint32(b), c, true
+}

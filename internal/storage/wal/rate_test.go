@@ -1,0 +1,59 @@
+package wal
+
+import (
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+)
+
+// Forty groups write with a 64th of the default thresholds, each far too slowly for an extent.
+func TestLargePiecesGetExtentsHoweverSlowTheNodeIs(t *testing.T) {
+	type phase struct {
+		commits, piece int
+		pause          time.Duration
+	}
+	heavy := phase{30, 1000, 200 * time.Millisecond}
+	for name, c := range map[string]struct {
+		phases []phase
+		want   bool
+	}{
+		"large pieces":                   {[]phase{heavy}, true},
+		"the same rate in small pieces":  {[]phase{{150, 200, 40 * time.Millisecond}}, false},
+		"large pieces without load":      {[]phase{{30, 1000, time.Second}}, false},
+		"rare bursts":                    {[]phase{{10, 5000, 2 * idleAfter}, {1, 5000, 0}}, false},
+		"the node becomes slower":        {[]phase{heavy, {10, 1000, 3 * time.Second}}, true},
+		"the groups go on with a little": {[]phase{heavy, {10, 100, time.Second}}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			opt := simOptions(vfs.NewMem(1))
+			opt.ExtentBytes, opt.FileBytes, opt.MaxBytes = 64<<10, 1<<20, 16<<20
+			l := mustOpen(t, opt)
+			defer l.Close()
+			for id := uint64(1); id <= 40; id++ {
+				g, err := l.Create(id, firstState(), nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				g.SetPlacer(allKept(1 << 20))
+			}
+			index := uint64(1)
+			for _, p := range c.phases {
+				for range p.commits {
+					index++
+					for _, id := range l.Groups() {
+						l.Append(Write{Group: id, Entries: entries(index, index, 1, p.piece), Sync: true})
+					}
+					drain(l)
+					opt.Clock.(*clock.Sim).Advance(p.pause)
+				}
+			}
+			for _, id := range l.Groups() {
+				if g := l.Group(id); placing(g) != c.want || len(g.extents) > 1 {
+					t.Fatalf("group %d has had %d extents, and writes to one: %v", id, len(g.extents), placing(g))
+				}
+			}
+		})
+	}
+}

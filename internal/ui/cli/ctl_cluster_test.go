@@ -1,0 +1,175 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/node/nodetest"
+	"github.com/chronik-go/chronik/internal/testutil/long"
+)
+
+// The commands that show and change where partitions are, on a cluster of three.
+func TestClusterFromTheCommandLine(t *testing.T) {
+	long.TestOrRace(t)
+	beside(t)
+	nodes := three(t)
+	must(t, "", "topic", "create", "wide", "-r", "3", "-p", "3")
+	must(t, "", "topic", "create", "narrow", "-r", "1", "-p", "6")
+	must(t, "a\nb\n", "produce", "wide")
+
+	text := must(t, "", "cluster", "status")
+	for _, want := range []string{"9 partitions: 0 without a leader, 0 lack a replica", "1 topic has fewer than 3 replicas", "chronik reassign plan narrow -r 3"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("no %q in:\n%s", want, text)
+		}
+	}
+	must(t, "", "cluster", "restart-ready", "2", "--wait")
+	if lines := must(t, "", "cluster", "explain", "narrow", "0"); !strings.Contains(lines, "should lead it") || strings.Count(lines, "\n") != 3 {
+		t.Errorf("explained with:\n%s", lines)
+	}
+
+	// A topic with a replica on each node keeps a node from being emptied. Without it the node gets
+	// empty.
+	if code, _, errs := chronik(t, "", "cluster", "drain", "3"); code == 0 || !strings.Contains(errs, "wide-0 has 3 replicas") {
+		t.Errorf("drained, although it must hold a replica of every partition (%d): %s", code, errs)
+	}
+	must(t, "", "topic", "delete", "wide", "--execute")
+	must(t, "", "cluster", "balance", "--pause")
+	must(t, "", "cluster", "drain", "3", "--wait")
+	held := func() int {
+		var status struct {
+			Nodes []struct {
+				Node, Replicas int
+				Draining       bool
+			}
+		}
+		if err := json.Unmarshal([]byte(must(t, "", "cluster", "status", "-o", "json")), &status); err != nil || len(status.Nodes) != 3 {
+			t.Fatal(err, status)
+		}
+		return status.Nodes[2].Replicas
+	}
+	if n := held(); n != 0 {
+		t.Errorf("the drained node holds %d replicas", n)
+	}
+	must(t, "", "cluster", "drain", "3", "--cancel")
+	if plan := must(t, "", "cluster", "balance"); strings.Count(plan, "\n") != 3 {
+		t.Errorf("two of six partitions should go to the empty node:\n%s", plan)
+	}
+	must(t, "", "cluster", "balance", "--resume")
+	eventually(t, func() error {
+		if n := held(); n != 2 {
+			return fmt.Errorf("the node that takes part again holds %d replicas", n)
+		}
+		return nil
+	})
+	for _, bad := range [][]string{{"cluster", "drain", "x"}, {"cluster", "drain", "9"}, {"cluster", "restart-ready", "9"}, {"cluster", "explain", "none", "0"}} {
+		if code, _, errs := chronik(t, "", bad...); code == 0 || errs == "" {
+			t.Errorf("%q: exit code %d, %q", bad, code, errs)
+		}
+	}
+
+	// The metadata has no leader while most nodes are down. The status is shown nevertheless.
+	for _, n := range nodes[1:] {
+		if err := n.Close(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	eventually(t, func() error {
+		code, out, errs := chronik(t, "", "cluster", "status")
+		if code == 0 || !strings.Contains(out, "the cluster's metadata has no leader") || !strings.Contains(out, "node 3") {
+			return fmt.Errorf("code %d: %s%s", code, out, errs)
+		}
+		return nil
+	})
+}
+
+// The only voter on the metadata can be stopped and removed as soon as drain --wait says so.
+func TestADrainWaitsForTheVote(t *testing.T) {
+	long.TestOrRace(t)
+	beside(t)
+	nodes := nodetest.Start(t, 2, nil, func(c *config.Node) { c.Peers = c.Peers[:1] }) // node 2 joins
+	reach(t, nodes[1].KafkaAddr())
+	must(t, "", "cluster", "drain", "1", "--wait")
+	var status struct{ Nodes []struct{ Votes bool } }
+	if err := json.Unmarshal([]byte(must(t, "", "cluster", "status", "-o", "json")), &status); err != nil {
+		t.Fatal(err)
+	}
+	if len(status.Nodes) != 2 || status.Nodes[0].Votes {
+		t.Fatalf("the metadata still needs the drained node: %+v", status.Nodes)
+	}
+	if err := nodes[0].Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, func() error {
+		if code, _, errs := chronik(t, "", "cluster", "remove", "1", "--execute"); code != 0 {
+			return fmt.Errorf("remove: %s", errs)
+		}
+		return nil
+	})
+}
+
+// Behind one address every partition seems to have one replica, on node 1. So node 2 would seem
+// empty, and a plan would take all other replicas away.
+func TestOneAddressIsNotTakenForTheCluster(t *testing.T) {
+	long.TestOrRace(t)
+	beside(t)
+	nodes := nodetest.Start(t, 2, nil, func(c *config.Node) { c.OneAddress = true })
+	reach(t, nodes[0].KafkaAddr())
+	must(t, "", "topic", "create", "wide", "-r", "2")
+	must(t, "", "topic", "create", "narrow", "-r", "1")
+	if code, out, errs := chronik(t, "", "reassign", "plan", "narrow"); code == 0 || !strings.Contains(errs, "one-address") {
+		t.Errorf("planned with code %d: %s%s", code, out, errs)
+	}
+	var plan struct {
+		Partitions []struct {
+			Topic    string
+			Replicas []int32
+		}
+	}
+	if err := json.Unmarshal([]byte(must(t, "", "reassign", "plan", "narrow", "wide", "--to", "1,2")), &plan); err != nil || len(plan.Partitions) < 2 {
+		t.Fatal(err, plan)
+	}
+	for _, p := range plan.Partitions {
+		if len(p.Replicas) != map[string]int{"narrow": 1, "wide": 2}[p.Topic] {
+			t.Errorf("the plan changes the number of replicas: %+v", p)
+		}
+	}
+	must(t, "", "reassign", "plan", "wide", "--to", "1,2", "-r", "2")
+	must(t, "", "cluster", "restart-ready", "2", "--wait") // each node of the first release named itself
+	if _, out, _ := chronik(t, "", "cluster", "status"); !strings.Contains(out, "one-address") {
+		t.Errorf("status hides that it sees one node only:\n%s", out)
+	}
+	must(t, "", "topic", "delete", "wide", "--execute")
+	if code, _, errs := chronik(t, "", "cluster", "drain", "2", "--wait"); code == 0 || !strings.Contains(errs, "one-address") {
+		t.Errorf("drained with code %d: %s", code, errs)
+	}
+}
+
+// The sound partitions of a topic can be saved and trimmed while another has no leader.
+func TestNamedPartitionsNeedOnlyTheirOwnLeaders(t *testing.T) {
+	long.TestOrRace(t)
+	beside(t)
+	nodes := nodetest.Start(t, 2, nil, func(c *config.Node) { c.Peers = c.Peers[:1] }) // node 2 joins
+	reach(t, nodes[0].KafkaAddr())
+	must(t, "", "cluster", "balance", "--pause")
+	must(t, "", "topic", "create", "t", "-r", "1", "-p", "2")
+	var topics []struct{ Partitions []struct{ Replicas []int } }
+	if err := json.Unmarshal([]byte(must(t, "", "topic", "describe", "t", "-o", "json")), &topics); err != nil {
+		t.Fatal(err)
+	}
+	sound := fmt.Sprint(topics[0].Partitions[0].Replicas[0] - 1) // the partition on node 1
+	must(t, "a\nb\n", "produce", "t", "-p", sound)
+	if err := nodes[1].Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	must(t, "", "topic", "trim", "t", "--partition", sound, "--before", "1", "--execute")
+	if out := must(t, "", "consume", "t", "-e", "-p", sound, "--isolation", "committed", "--from", "1h"); out != "b\n" {
+		t.Errorf("read %q", out)
+	}
+	if code, out, _ := chronik(t, "", "consume", "t", "-e", "-p", "0,1", "--timeout", "1s"); code == 0 {
+		t.Errorf("%q passes for both partitions", out)
+	}
+}

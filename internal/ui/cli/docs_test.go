@@ -1,0 +1,42 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"text/template"
+
+	"github.com/spf13/cobra"
+
+	"github.com/chronik-go/chronik/internal/sim"
+	"github.com/chronik-go/chronik/internal/testutil/docpage"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+// TestDocs fails when docs/command-line.md differs from the commands that exist. With
+// CHRONIK_WRITE_DOCS it writes the page.
+func TestDocs(t *testing.T) {
+	var table strings.Builder
+	table.WriteString("| command | action |\n|---|---|\n")
+	var add func(cmd *cobra.Command)
+	add = func(cmd *cobra.Command) {
+		for _, c := range cmd.Commands() {
+			if c.Runnable() && !c.HasSubCommands() && !c.Hidden {
+				use := strings.TrimSuffix(c.UseLine(), " [flags]")
+				fmt.Fprintf(&table, "| `%s` | %s |\n", strings.ReplaceAll(use, "|", "\\|"), c.Short)
+			}
+			add(c)
+		}
+	}
+	code := 0
+	add(rootCommand(&code, sim.Command()))
+	page, err := template.ParseFiles("testdata/command-line.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var want strings.Builder
+	if err := page.Execute(&want, map[string]string{"Command": docpage.Command, "Commands": table.String(), "Positions": client.PositionHelp}); err != nil {
+		t.Fatal(err)
+	}
+	docpage.Check(t, "docs/command-line.md", want.String())
+}

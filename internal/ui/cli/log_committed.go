@@ -1,0 +1,130 @@
+//go:build unix
+
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/storage/segment"
+	"github.com/chronik-go/chronik/internal/storage/wal"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+// committedDump is the state of `log dump --committed`. It reads everything twice: first to learn
+// how transactions have ended, and then to print.
+type committedDump struct {
+	printing bool
+	replicas map[string]*committedReplica // by the partition's directory
+	damaged  bool
+}
+
+type committedReplica struct {
+	start, end int64 // of the log, as the first pass has found them
+	next       int64 // the offset after the last batch of this pass
+	// open has the first offset of each producer's open transaction, in this pass.
+	open map[int64]int64
+	// withheld has the first offsets of the transactions that are not committed.
+	withheld map[int64]bool
+}
+
+// dumpCommitted prints the records that a reader of committed records gets after a recovery.
+func (o *dumpOptions) dumpCommitted(path string) error {
+	c := &committedDump{replicas: map[string]*committedReplica{}}
+	o.committed = c
+	first := *o
+	first.errs, first.next = io.Discard, map[string]int64{}
+	failed := first.dump(path)
+	for _, dir := range slices.Sorted(maps.Keys(c.replicas)) {
+		r := c.replicas[dir]
+		for _, producer := range slices.Sorted(maps.Keys(r.open)) {
+			r.withheld[r.open[producer]] = true
+			fmt.Fprintf(o.errs, "%s: the transaction of producer %d from offset %d on has not ended here, and is left out\n", dir, producer, r.open[producer])
+		}
+		r.end, r.next, r.open = r.next, 0, map[int64]int64{}
+	}
+	c.printing = true
+	err := o.dump(path)
+	if c.damaged {
+		failed = cmp.Or(failed, errDamage)
+	}
+	return cmp.Or(failed, err)
+}
+
+func (c *committedDump) replica(dir string) *committedReplica {
+	if c.replicas[dir] == nil {
+		c.replicas[dir] = &committedReplica{open: map[int64]int64{}, withheld: map[int64]bool{}}
+	}
+	return c.replicas[dir]
+}
+
+// committedBatch takes the next batch of the partition in a directory.
+func (o *dumpOptions) committedBatch(dir string, h record.Header, batch []byte) error {
+	r, printing := o.committed.replica(dir), o.committed.printing
+	if h.BaseOffset < r.next || printing && h.BaseOffset >= r.end {
+		return nil
+	}
+	r.next = h.LastOffset() + 1
+	first, open := r.open[h.ProducerID]
+	switch {
+	case h.IsControl():
+		m, err := record.ParseMarker(batch)
+		// A marker with a later beginning shows that the one before was lost with damaged bytes.
+		if open && (err != nil || !m.Commit || m.First > first) {
+			r.withheld[first] = true
+		}
+		delete(r.open, h.ProducerID)
+		return nil
+	case h.IsTransactional() && !open:
+		first, r.open[h.ProducerID] = h.BaseOffset, h.BaseOffset
+	}
+	if !printing || h.IsTransactional() && r.withheld[first] {
+		return nil
+	}
+	abs, _ := filepath.Abs(dir) // a file outside a partition's directory has no topic
+	index, _, named := partition.ParseDirName(filepath.Base(abs))
+	err := record.Records(batch, maxDecompressed, func(x record.Record) error {
+		whole := wholeRecord(h.BaseOffset+int64(x.OffsetDelta), x)
+		if whole.Offset < max(o.from, r.start) {
+			return nil
+		}
+		if named {
+			whole.Topic, whole.Partition = filepath.Base(filepath.Dir(abs)), index
+		}
+		return o.line(recordText(whole.Offset, x), client.NewRecord(whole))
+	})
+	if unreadable(err) {
+		return o.damaged(&segment.DamageError{File: dir, Reason: fmt.Sprintf("records of offsets %d-%d: %v", h.BaseOffset, h.LastOffset(), err)})
+	}
+	return err
+}
+
+// loggedBatches takes the batches that the write-ahead log has for a partition's directory. After a
+// crash the segments may lack them.
+func (o *dumpOptions) loggedBatches(dir string) error {
+	abs, err := filepath.Abs(dir)
+	if err != nil {
+		return err
+	}
+	_, log, _ := partition.ParseDirName(filepath.Base(abs))
+	rep, err := wal.Verify(vfs.OS{}, filepath.Join(abs, "../../../wal"), log)
+	i := slices.IndexFunc(rep.Groups, func(g wal.GroupReport) bool { return g.Group == log })
+	if err != nil || i < 0 {
+		return err
+	}
+	g := rep.Groups[i]
+	o.committed.replica(dir).start, _, err = partition.Bounds(g.Checkpoint, g.Entries)
+	for _, e := range g.Entries {
+		if err == nil {
+			err = record.Each(partition.Batches(e), func(h record.Header, b []byte) error { return o.committedBatch(dir, h, b) })
+		}
+	}
+	return err
+}

@@ -1,0 +1,82 @@
+//go:build unix
+
+package cli
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/partition/store"
+)
+
+// This file tells the log commands which directories are a node's.
+
+// subdirs lists the directories in dir. It follows symbolic links, as the server does, and a link
+// without a target is an error if it may stand for records. It leaves out incidental directories,
+// which only root may be able to read, unless they are those of topics.
+func subdirs(dir string) (out []string, err error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		name, isDir := filepath.Join(dir, e.Name()), e.IsDir()
+		if vfs.Incidental(e.Name()) {
+			if inner, _ := (vfs.OS{}).List(name); !isTopicName(name) || !slices.ContainsFunc(inner, partition.IsDirName) {
+				continue
+			}
+		}
+		if e.Type()&fs.ModeSymlink != 0 {
+			target, err := os.Stat(name)
+			if err != nil && (isReplicaDir(name) || filepath.Base(dir) == "topics" && isTopicName(name)) {
+				return nil, fmt.Errorf("following a symbolic link: %w", err)
+			}
+			isDir = err == nil && target.IsDir()
+		}
+		if isDir {
+			out = append(out, name)
+		}
+	}
+	return out, nil
+}
+
+// isTopicName reports whether a topic can be named like this directory.
+func isTopicName(dir string) bool { return controller.CheckTopicName(filepath.Base(dir)) == nil }
+
+// isForeignDir reports whether a directory among those of topics is certainly not a topic's. An
+// empty or unreadable one may be.
+func isForeignDir(dir string) bool {
+	names, _ := vfs.OS{}.List(dir)
+	return !isTopicName(dir) || len(names) > 0 && !slices.ContainsFunc(names, isReplicaDir)
+}
+
+// isTopicDir reports whether a directory holds a partition's directory, and is not one itself.
+func isTopicDir(dir string) bool {
+	inner, _ := subdirs(dir) // dump reports the error when it reads dir
+	return slices.ContainsFunc(inner, hasGeneration) && !hasGeneration(dir)
+}
+
+func hasGeneration(dir string) bool {
+	inner, _ := subdirs(dir)
+	return slices.ContainsFunc(inner, func(s string) bool { return isGeneration(filepath.Base(s)) })
+}
+
+// isReplicaDir reports whether a directory is named like that of a partition, or of a generation.
+func isReplicaDir(dir string) bool {
+	return partition.IsDirName(filepath.Base(dir)) || isGeneration(filepath.Base(dir))
+}
+
+// isGeneration reports whether a directory is named like a generation of a partition's segments.
+func isGeneration(name string) bool {
+	_, ok := store.ParseName(name)
+	return ok
+}
+
+// generations returns the store of a partition's directory, for its names alone.
+func generations(dir string) *store.Store { return store.New(store.Config{FS: vfs.OS{}, Dir: dir}) }

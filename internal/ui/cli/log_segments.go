@@ -1,0 +1,184 @@
+//go:build unix
+
+package cli
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/storage/segment"
+	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
+	"github.com/chronik-go/chronik/internal/storage/segment/salvage"
+	"github.com/chronik-go/chronik/internal/storage/wal"
+)
+
+// This file chooses the files and batches that `log dump` prints.
+
+// soundCheckpoints returns the checkpoints in a write-ahead log by Raft group, without those of
+// damaged groups. It returns nil if the log can't be read.
+func soundCheckpoints(dir string) map[uint64]wal.Checkpoint {
+	rep, err := wal.Verify(vfs.OS{}, dir)
+	if err != nil || rep.Corrupt != nil {
+		return nil
+	}
+	all := map[uint64]wal.Checkpoint{}
+	for _, g := range rep.Groups {
+		if g.Damage == nil {
+			all[g.Group] = g.Checkpoint
+		}
+	}
+	return all
+}
+
+// listed returns the files that a checkpoint lists in a directory of segments, and the offset at
+// which they end. ok is false unless that is DATA/topics/TOPIC/PARTITION.GROUP/GENERATION, and a
+// sound checkpoint in DATA/wal describes it.
+func (o *dumpOptions) listed(dir string) (list []salvage.File, end int64, ok bool) {
+	abs, err := filepath.Abs(dir)
+	_, group, ok := partition.ParseDirName(filepath.Base(filepath.Dir(abs)))
+	if err != nil || !ok {
+		return nil, 0, false
+	}
+	logDir := filepath.Join(abs, "../../../../wal")
+	if _, read := o.checkpoints[logDir]; !read {
+		o.checkpoints[logDir] = soundCheckpoints(logDir)
+	}
+	cp, ok := o.checkpoints[logDir][group]
+	if !ok {
+		return nil, 0, false
+	}
+	r, err := filesOf(filepath.Dir(abs), cp, 0)
+	if err != nil || r.dir != abs {
+		return nil, 0, false
+	}
+	r.dir = dir
+	marked := r.Manifest.Diverged
+	for _, row := range r.Manifest.Rows {
+		marked = marked || row.Damaged
+		list = append(list, salvage.File{Path: r.path(&row, manifest.Log), Base: row.Base, End: row.End.Offset, Number: row.Number, Row: &row})
+	}
+	if marked { // records that differ from the other replicas' have right checksums
+		fmt.Fprintf(o.errs, "%s: the server has marked records as damaged, so some may be wrong or missing: `chronik log verify` lists them\n", dir)
+	}
+	return list, r.Manifest.End(), true
+}
+
+// file prints a single file.
+func (o *dumpOptions) file(path string) error {
+	f := salvage.Named(filepath.Clean(path))
+	list, end, ok := o.listed(filepath.Dir(path))
+	if i := slices.IndexFunc(list, func(x salvage.File) bool { return x.Path == f.Path }); i >= 0 {
+		f = list[i]
+	} else if ok && f.Base >= end {
+		f.Row = new(manifest.Row)
+	}
+	_, err := o.segment(f, 0)
+	return err
+}
+
+// segments prints a directory in which the files found are. With a checkpoint, it prints the files
+// that it lists and those that were begun later.
+func (o *dumpOptions) segments(dir string, found []salvage.File) error {
+	list, end, ok := o.listed(dir)
+	if !ok {
+		return o.unlisted(found)
+	}
+	var lost []*segment.DamageError
+	isListed := map[string]bool{}
+	for _, f := range list {
+		if isListed[f.Path] = true; !f.Row.MayContinue() && f.End <= o.from {
+			continue
+		}
+		f.Covered = o.committed != nil // the write-ahead log has the rest
+		if _, err := o.segment(f, 0); os.IsNotExist(err) {
+			lost = append(lost, &segment.DamageError{File: f.Path, Reason: fmt.Sprintf("offsets %d to %d: file is missing", f.Base, f.End-1)})
+		} else if err != nil {
+			return err
+		}
+	}
+	var later []salvage.File
+	for _, f := range found {
+		if f.Base >= end && o.committed != nil {
+			continue // the write-ahead log has its records
+		}
+		if f.Base >= end {
+			f.Row = new(manifest.Row)
+			later = append(later, f)
+		} else if !isListed[f.Path] {
+			fmt.Fprintf(o.errs, "%s is left out: name it to print it\n", f.Path)
+		}
+	}
+	err := o.unlisted(later)
+	if err == nil && o.committed != nil {
+		err = o.loggedBatches(filepath.Dir(filepath.Clean(dir)))
+	}
+	for i := 0; i < len(lost) && err == nil; i++ {
+		err = o.damaged(lost[i])
+	}
+	return err
+}
+
+// unlisted prints files of which only the names are known. If files with different numbers overlap,
+// one replaces the other, and the first one supplies the common offsets.
+func (o *dumpOptions) unlisted(list []salvage.File) error {
+	var last salvage.File // has supplied the offsets below next
+	var next int64
+	for _, f := range list {
+		if f.Number == 0 && f.End <= o.from {
+			continue
+		}
+		var from int64
+		switch {
+		case f.Base < next && f.Number != last.Number:
+			from = next
+			fmt.Fprintf(o.errs, "%s overlaps %s, so its offsets below %d are left out: name it to print them\n", f.Path, last.Path, next)
+		case f.Base > next && last.Path != "" && last.Number == 0:
+			fmt.Fprintf(o.errs, "%s: records are missing from offset %d on, unless compaction has removed them\n", last.Path, next)
+		}
+		end, err := o.segment(f, from)
+		if err != nil {
+			return err
+		}
+		if end >= from {
+			last, next = f, end
+		}
+	}
+	return nil
+}
+
+// segment prints a file's batches from an offset on, and returns the offset behind its last one.
+func (o *dumpOptions) segment(f salvage.File, from int64) (end int64, err error) {
+	replica := filepath.Dir(f.Path)
+	if isGeneration(filepath.Base(replica)) {
+		replica = filepath.Dir(replica)
+	}
+	end = f.Base
+	behindDamage := false
+	err = f.Scan(vfs.OS{}, func(x salvage.Found) error {
+		if x.Damage != nil {
+			behindDamage = true
+			return o.damaged(x.Damage)
+		}
+		if end = x.Header.LastOffset() + 1; end <= max(from, o.from) {
+			return nil
+		}
+		switch base := x.Header.BaseOffset; {
+		case o.most <= 0:
+			return errEnough
+		case behindDamage && f.End == salvage.Unknown:
+			fmt.Fprintf(o.errs, "%s: no checkpoint covers the records from offset %d on: after a power cut they may be another partition's\n", f.Path, base)
+		case !behindDamage && base < o.next[replica]:
+			fmt.Fprintf(o.errs, "%s: the offsets go back to %d, so records may be printed twice\n", f.Path, base)
+		}
+		o.next[replica], behindDamage = end, false
+		if o.committed != nil {
+			return o.committedBatch(replica, x.Header, x.Batch)
+		}
+		return o.batch(x.Header, x.Batch, x.Pos)
+	})
+	return end, err
+}

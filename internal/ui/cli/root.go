@@ -1,0 +1,98 @@
+// Package cli implements the command line: the server, and the commands that work on its files, or
+// run clusters on one machine. Package ctl has the commands that work with a running cluster.
+package cli
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/ui/ctl"
+)
+
+// Main runs the chronik command, with more commands of the program's own, and returns its exit
+// code.
+func Main(args []string, stdout, stderr io.Writer, more ...*cobra.Command) int {
+	return execute(args, os.Stdin, stdout, stderr, more...)
+}
+
+func execute(args []string, stdin io.Reader, stdout, stderr io.Writer, more ...*cobra.Command) int {
+	code := 0
+	root := rootCommand(&code, more...)
+	root.SetArgs(args)
+	root.SetIn(stdin)
+	root.SetOut(stdout)
+	root.SetErr(stderr)
+	if err := root.Execute(); err != nil {
+		fmt.Fprintf(stderr, "chronik: %v\n", err)
+		return 1
+	}
+	return code
+}
+
+// rootCommand returns the chronik command with all others below it. A server that ends sets code to
+// its exit code.
+func rootCommand(code *int, more ...*cobra.Command) *cobra.Command {
+	root := &cobra.Command{
+		Use:              "chronik",
+		Short:            "Chronik: a streaming server that Kafka clients use unchanged",
+		SilenceUsage:     true,
+		SilenceErrors:    true,
+		Version:          Version(),
+		PersistentPreRun: expandPaths,
+	}
+	root.AddCommand(certCommand(), readyCommand(), versionCommand())
+	root.AddCommand(ctl.Commands()...)
+	root.AddCommand(more...)
+	addNodeCommands(root, code)
+	strict(root)
+	return root
+}
+
+// expandPaths lets ~ mean the home directory in the flags that name a file or a directory, and in
+// the variables that give them their defaults.
+func expandPaths(cmd *cobra.Command, _ []string) {
+	for _, name := range []string{"ca-dir", "certs-dir", "dir", "file", "from", "out", "password-file", "plan"} {
+		f := cmd.Flags().Lookup(name)
+		if f == nil {
+			continue
+		}
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			paths := list.GetSlice()
+			for i, path := range paths {
+				paths[i] = config.ExpandHome(path)
+			}
+			_ = list.Replace(paths) // strings take any value
+		} else if path := config.ExpandHome(f.Value.String()); path != f.Value.String() {
+			_ = f.Value.Set(path)
+		}
+	}
+}
+
+// strict makes commands that only have subcommands refuse unknown ones. By default, cobra prints
+// the help and reports success.
+func strict(cmd *cobra.Command) {
+	for _, c := range cmd.Commands() {
+		strict(c)
+	}
+	if !cmd.HasSubCommands() || cmd.Runnable() || !cmd.HasParent() {
+		return
+	}
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return nil
+		}
+		hint := ""
+		cmd.SuggestionsMinimumDistance = 2
+		if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
+			hint = fmt.Sprintf(" (did you mean %s?)", strings.Join(near, ", "))
+		}
+		return fmt.Errorf("%s has no command %q%s; %s --help lists its commands", cmd.CommandPath(), args[0], hint, cmd.CommandPath())
+	}
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+}

@@ -1,0 +1,97 @@
+//go:build unix
+
+package cli
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/node"
+)
+
+// starts returns why a node with valid settings does not get ready.
+func starts(t *testing.T, args []string) error {
+	t.Helper()
+	log := slog.New(slog.DiscardHandler)
+	f, _ := parseServer(args, io.Discard)
+	if _, _, err := f.load(log); err != nil {
+		t.Fatalf("%v: %v", args, err)
+	}
+	n, err := node.Open(node.Options{Config: f.cfg, Logger: log, FS: vfs.Unsynced{}, Tune: &node.Tuning{Ballast: 1 << 20}})
+	if err != nil {
+		return err
+	}
+	defer n.Close(context.Background())
+	select {
+	case <-n.Ready():
+	case <-n.Failed():
+	case <-time.After(bound):
+		t.Fatalf("%v: the node hangs", args)
+	}
+	return n.Err()
+}
+
+// Every setting that names a URL, a file or a directory needs a case here.
+func TestCheckAndStartAgree(t *testing.T) {
+	const oauth = "--kafka-config=sasl.oauthbearer."
+	const accepted, doubted, refused = "accepted", "doubted", "refused"
+	t.Chdir(t.TempDir())
+	must(t, "", "cert", "ca", "--ca-dir", "ca")
+	must(t, "", "cert", "node", "2", "127.0.0.1", "--ca-dir", "ca", "--out", "two")
+	if err := os.WriteFile("empty", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cases := map[string]string{
+		"--remote-url=file:bucket?regoin=x":                                refused,
+		"--remote-url=s3://b?endpoint=http://127.0.0.1:9&credentials=none": refused,
+		"--restore-from=ftp://b --restore --remote-url=file:bucket":        refused,
+		"--certs-dir=none": refused,
+		"--certs-dir=two --node-id=1 --raft-addr=127.0.0.1:0": refused,
+		"--client-ca=none --certs-dir=two":                    refused,
+		"--certificate-names=RULE:(":                          refused,
+		"--metrics-token-file=none":                           refused,
+		"--audit-log=none/audit":                              refused,
+		"--audit-log=two":                                     refused,
+		"--bootstrap-user-file=none":                          refused,
+		"--bootstrap-user-file=empty":                         refused,
+		oauth + "jwks.endpoint.url=file:///none/keys " + oauth + "expected.issuer=i " + oauth + "expected.audience=a": refused,
+		"--data-dir=empty": doubted,
+		"--data-dir=two":   doubted,
+		"--links-dir=none --remote-url=file:bucket --metrics-token-file=none --admin-addr= --audit-log=new/audit --data-dir=new/data": accepted,
+	}
+	var tried []string
+	for flags, want := range cases {
+		args := strings.Fields("--kafka-addr=127.0.0.1:0 --admin-addr=127.0.0.1:0 --data-dir=" + t.TempDir() + " " + flags)
+		got := accepted
+		code, _, errs := check(args...)
+		if code != 0 {
+			got = refused
+		} else if strings.Contains(errs, "the start may fail") {
+			got = doubted
+		}
+		if err := starts(t, args); got != want || (err == nil) != (want == accepted) {
+			t.Errorf("%s: %s, want %s; the start: %v\n%s", flags, got, want, err, errs)
+		}
+		first, _, _ := strings.Cut(flags, "=")
+		tried = append(tried, first)
+	}
+	f, _ := parseServer(nil, io.Discard)
+	f.fs.VisitAll(func(flag *pflag.Flag) {
+		if slices.Contains([]string{"url", "file", "dir"}, flag.Value.Type()) && !slices.Contains(tried, "--"+flag.Name) {
+			t.Errorf("no case begins with --%s", flag.Name)
+		}
+	})
+	// A cluster that has its first users no longer needs their file.
+	if code, _, errs := check("--data-dir=new/data", "--bootstrap-user-file=none"); code != 0 || !strings.Contains(errs, "the start may fail") {
+		t.Errorf("code %d, %s", code, errs)
+	}
+}

@@ -1,0 +1,217 @@
+package client
+
+import (
+	"context"
+	"crypto/pbkdf2"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/sha512"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+)
+
+// Principal reads the name of a user, or a whole principal.
+func Principal(s string) auth.Principal {
+	if strings.HasPrefix(s, "User:") {
+		return auth.Principal(s)
+	}
+	return auth.User(s)
+}
+
+// ACL is an ACL as the list shows it.
+type ACL struct {
+	Permission string `json:"permission"`
+	Principal  string `json:"principal"`
+	Host       string `json:"host"`
+	Operation  string `json:"operation"`
+	Type       string `json:"resource_type"`
+	Name       string `json:"resource_name"`
+	Pattern    string `json:"pattern"`
+	// Resource has type and name as people write them.
+	Resource string `json:"-"`
+}
+
+// ACLs lists the ACLs, all or those that name a user.
+func (s *Cluster) ACLs(ctx context.Context, of string) ([]ACL, error) {
+	req := kmsg.NewPtrDescribeACLsRequest()
+	req.ResourceType, req.ResourcePatternType, req.Operation, req.PermissionType = 1, 1, 1, 1
+	if of != "" {
+		p := string(Principal(of))
+		req.Principal = &p
+	}
+	resp, err := req.RequestWith(ctx, s.Client)
+	if err == nil {
+		err = ACLError(Answer(resp.ErrorCode, resp.ErrorMessage), resp.ErrorCode)
+	}
+	if err != nil {
+		return nil, err
+	}
+	rows := []ACL{}
+	for _, r := range resp.Resources {
+		res := auth.Resource{Type: auth.ResourceType(r.ResourceType), Name: r.ResourceName, Pattern: auth.Pattern(r.ResourcePatternType)}
+		shown := strings.ReplaceAll(res.String(), " ", ":")
+		if res.Type == auth.Cluster {
+			shown = "Cluster"
+		}
+		for _, a := range r.ACLs {
+			rows = append(rows, ACL{auth.Permission(a.PermissionType).String(), a.Principal, a.Host, auth.Operation(a.Operation).String(), res.Type.String(), res.Name, res.Pattern.String(), shown})
+		}
+	}
+	return rows, nil
+}
+
+// errACLsOff is the code of the answer while ACLs are off.
+const errACLsOff = 54
+
+// ACLError adds the remedy if the error says that ACLs are off.
+func ACLError(err error, code int16) error {
+	if code == errACLsOff {
+		return errors.New("ACLs are off: `chronik acl mode trial` lets you write them, and logs the requests that they would refuse")
+	}
+	return err
+}
+
+type User struct {
+	User       string   `json:"user"`
+	Mechanisms []string `json:"mechanisms"`
+}
+
+// Users lists the users and their mechanisms, by name.
+func (s *Cluster) Users(ctx context.Context) ([]User, error) {
+	resp, err := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest().RequestWith(ctx, s.Client)
+	if err == nil {
+		err = Answer(resp.ErrorCode, resp.ErrorMessage)
+	}
+	if err != nil {
+		return nil, err
+	}
+	rows := []User{}
+	for _, r := range resp.Results {
+		row := User{User: r.User, Mechanisms: []string{}}
+		for _, c := range r.CredentialInfos {
+			row.Mechanisms = append(row.Mechanisms, auth.Mechanism(c.Mechanism).String())
+		}
+		rows = append(rows, row)
+	}
+	sortBy(rows, func(r User) string { return r.User })
+	return rows, nil
+}
+
+// CreateACLs adds ACLs. The error names those that were refused.
+func (s *Cluster) CreateACLs(ctx context.Context, acls []auth.ACL) error {
+	req := kmsg.NewPtrCreateACLsRequest()
+	for _, a := range acls {
+		req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{
+			ResourceType: kmsg.ACLResourceType(a.Resource.Type), ResourceName: a.Resource.Name, ResourcePatternType: kmsg.ACLResourcePatternType(a.Resource.Pattern),
+			Principal: string(a.Principal), Host: a.Host, Operation: kmsg.ACLOperation(a.Operation), PermissionType: kmsg.ACLPermissionType(a.Permission),
+		})
+	}
+	resp, err := req.RequestWith(ctx, s.Client)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for i, r := range resp.Results {
+		if err := ACLError(Answer(r.ErrorCode, r.ErrorMessage), r.ErrorCode); err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", acls[i], err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// userIterations is the number of hash iterations for the credentials of new users, the same as in
+// Kafka's tools.
+const userIterations = auth.MinIterations
+
+// SetPassword creates a user, or changes a user's password.
+func (s *Cluster) SetPassword(ctx context.Context, user, password string) error {
+	known := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
+	known.Users = []kmsg.DescribeUserSCRAMCredentialsRequestUser{{Name: user}}
+	resp, err := known.RequestWith(ctx, s.Client)
+	if err != nil {
+		return err
+	}
+	// A changed credential ends the other one, so a credential that exists is set first. A refused
+	// description has no credentials.
+	order := []auth.Mechanism{auth.SCRAM512, auth.SCRAM256}
+	for _, r := range resp.Results {
+		if len(r.CredentialInfos) == 1 && auth.Mechanism(r.CredentialInfos[0].Mechanism) == auth.SCRAM256 {
+			order = []auth.Mechanism{auth.SCRAM256, auth.SCRAM512}
+		}
+	}
+	req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
+	// One request can change only one credential of a user. A user with the stronger mechanism
+	// alone could not use clients without it.
+	for _, m := range order {
+		u, err := salted(user, password, m)
+		if err != nil {
+			return err
+		}
+		req.Upsertions = []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{u}
+		if err := s.alterUsers(ctx, req); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// DeleteUsers deletes users with all their credentials.
+func (s *Cluster) DeleteUsers(ctx context.Context, names []string) error {
+	known := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
+	for _, n := range names {
+		known.Users = append(known.Users, kmsg.DescribeUserSCRAMCredentialsRequestUser{Name: n})
+	}
+	resp, err := known.RequestWith(ctx, s.Client)
+	if err == nil {
+		err = Answer(resp.ErrorCode, resp.ErrorMessage)
+	}
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for _, r := range resp.Results {
+		if err := Answer(r.ErrorCode, r.ErrorMessage); err != nil {
+			errs = append(errs, fmt.Errorf("user %s: %w", r.User, err))
+		}
+		for _, c := range r.CredentialInfos {
+			req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
+			req.Deletions = []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: r.User, Mechanism: c.Mechanism}}
+			errs = append(errs, s.alterUsers(ctx, req))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// salted returns the request to set a password, which does not contain it.
+func salted(user, password string, m auth.Mechanism) (kmsg.AlterUserSCRAMCredentialsRequestUpsertion, error) {
+	u := kmsg.NewAlterUserSCRAMCredentialsRequestUpsertion()
+	u.Name, u.Mechanism, u.Iterations, u.Salt = user, int8(m), userIterations, make([]byte, auth.SaltBytes)
+	rand.Read(u.Salt) // never fails
+	var err error
+	if m == auth.SCRAM512 {
+		u.SaltedPassword, err = pbkdf2.Key(sha512.New, password, u.Salt, userIterations, sha512.Size)
+	} else {
+		u.SaltedPassword, err = pbkdf2.Key(sha256.New, password, u.Salt, userIterations, sha256.Size)
+	}
+	return u, err
+}
+
+func (s *Cluster) alterUsers(ctx context.Context, req *kmsg.AlterUserSCRAMCredentialsRequest) error {
+	req.UnknownTags.Set(auth.SuperOnlyTag, nil)
+	resp, err := req.RequestWith(ctx, s.Client)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for _, r := range resp.Results {
+		if err := changeAnswer(r.ErrorCode, r.ErrorMessage, &r.UnknownTags); err != nil {
+			errs = append(errs, fmt.Errorf("user %s: %w", r.User, err))
+		}
+	}
+	return errors.Join(errs...)
+}

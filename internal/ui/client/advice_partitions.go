@@ -1,0 +1,278 @@
+package client
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+)
+
+// affected are partitions with the same problem, and the nodes that cause it.
+type affected struct {
+	names  Named
+	topics []string
+	first  []int32 // the partitions of the first topic
+	nodes  []int32 // ascending
+}
+
+// namedTopics is how many topics a command names at most. The next report has the others.
+const namedTopics = 20
+
+// add adds a partition. Those of a topic must follow each other.
+func (a *affected) add(topic string, partition int32, nodes []int32) {
+	a.names = append(a.names, PartitionName(topic, partition))
+	if n := len(a.topics); n == 0 || n < namedTopics && a.topics[n-1] != topic {
+		a.topics = append(a.topics, topic)
+	}
+	if topic == a.topics[0] {
+		a.first = append(a.first, partition)
+	}
+	a.nodes = append(a.nodes, nodes...)
+	slices.Sort(a.nodes)
+	a.nodes = slices.Compact(a.nodes)
+}
+
+// outage is the reason for which a partition has no leader.
+type outage int
+
+const (
+	replicasClosed outage = iota
+	nodesDown
+	replicasLost
+	cachedRecords
+	electing
+	outages // their number
+)
+
+// move returns a partition's move, and the zero Move if it has none.
+func (o *Overview) move(topic string, partition int32) Move {
+	i, moves := slices.BinarySearchFunc(o.Moving, topic, func(m Move, topic string) int {
+		return cmp.Or(cmp.Compare(m.Topic, topic), cmp.Compare(m.Partition, partition))
+	})
+	if !moves {
+		return Move{}
+	}
+	return o.Moving[i]
+}
+
+// hasMajority says whether a partition can do without some nodes. During a move the previous
+// replicas and the target count separately.
+func hasMajority(replicas []int32, m Move, absent []int32) bool {
+	for _, except := range [][]int32{m.Adding, m.Removing} {
+		if voters := without(replicas, except); 2*len(without(voters, absent)) <= len(voters) {
+			return false
+		}
+	}
+	return true
+}
+
+func without(nodes, except []int32) []int32 {
+	return slices.DeleteFunc(slices.Clone(nodes), func(id int32) bool { return slices.Contains(except, id) })
+}
+
+// outage returns why a partition has no leader, and the nodes at fault. A cause whose remedy loses
+// nothing comes first.
+func (o *Overview) outage(topic string, p *kmsg.MetadataResponseTopicPartition) (outage, []int32) {
+	v, m := o.voteless(topic, p.Partition, p.Replicas), o.move(topic, p.Partition)
+	says := func(cause metadata.Cause) bool {
+		return slices.ContainsFunc(p.Replicas, func(id int32) bool { return o.troubles.causes[replicaOn{id, topic, p.Partition}] == cause })
+	}
+	majority := hasMajority(p.Replicas, m, v.all())
+	switch {
+	case len(v.all()) == 0, majority && !says(metadata.NeedsAllVotes):
+		return electing, nil
+	case len(v.closed) > 0:
+		return replicasClosed, v.closed
+	case majority:
+		return cachedRecords, v.all()
+	case len(v.down) > 0:
+		return nodesDown, v.down
+	}
+	return replicasLost, v.lost
+}
+
+// census sorts the partitions by their problems.
+type census struct {
+	partitions int
+	leaderless [outages]affected
+	// byDown divides leaderless[nodesDown] by the list of the nodes that are down. One node may be
+	// lost while another only restarts, so no command may give up both.
+	byDown  map[string]*affected
+	lacking affected
+	// Of the partitions that lack a replica and have a leader: the node is down or has the replica
+	// closed, or its disk is full, or neither.
+	absent, full, catchUp affected
+	few                   Named // topics with fewer than three replicas
+	growing               Named // see Overview.grows
+}
+
+// grows says whether a partition has fewer than three replicas, and will have three if one waits.
+func (o *Overview) grows(topic string, p *kmsg.MetadataResponseTopicPartition) bool {
+	m := o.move(topic, p.Partition)
+	if len(p.Replicas)-len(m.Adding) >= 3 {
+		return false
+	}
+	return len(p.Replicas)-len(m.Removing) >= 3 || o.troubles.causes[replicaOn{p.Leader, topic, p.Partition}] == metadata.Regrowing && len(o.takers()) >= 3
+}
+
+// takers returns the nodes that can get replicas.
+func (o *Overview) takers() []int32 {
+	return slices.DeleteFunc(o.ids(true), func(id int32) bool { return o.node(id).Draining })
+}
+
+// census counts the partitions of a node, or all if it is -1.
+func (o *Overview) census(node int32) *census {
+	c := &census{byDown: map[string]*affected{}}
+	for i := range o.topics {
+		t := &o.topics[i]
+		for k := range t.Partitions {
+			p := &t.Partitions[k]
+			if node >= 0 && !slices.Contains(p.Replicas, node) {
+				continue
+			}
+			c.partitions++
+			missing := o.missing(t, p)
+			if len(missing) > 0 {
+				c.lacking.add(*t.Topic, p.Partition, nil)
+			}
+			if p.Leader < 0 {
+				why, nodes := o.outage(*t.Topic, p)
+				c.leaderless[why].add(*t.Topic, p.Partition, nodes)
+				if why == nodesDown {
+					key := List(slices.Sorted(slices.Values(nodes)))
+					c.byDown[key] = cmp.Or(c.byDown[key], &affected{})
+					c.byDown[key].add(*t.Topic, p.Partition, nodes)
+				}
+				continue
+			}
+			for _, id := range missing {
+				to := &c.catchUp
+				if v := o.voteless(*t.Topic, p.Partition, []int32{id}); len(v.down)+len(v.closed) > 0 {
+					to = &c.absent
+				} else if o.node(id).full() != "" {
+					to = &c.full
+				}
+				to.add(*t.Topic, p.Partition, []int32{id})
+			}
+			if o.grows(*t.Topic, p) {
+				c.growing = append(c.growing, PartitionName(*t.Topic, p.Partition))
+			} else if len(p.Replicas) < 3 && !t.IsInternal && !slices.Contains(c.few[max(len(c.few)-1, 0):], *t.Topic) {
+				c.few = append(c.few, *t.Topic)
+			}
+		}
+	}
+	return c
+}
+
+func (o *Overview) judgeLeaderless(j *judge, c *census) {
+	for why := range outages {
+		if why == nodesDown && !o.headless {
+			for _, key := range slices.Sorted(maps.Keys(c.byDown)) {
+				o.judgeOutage(j, why, c.byDown[key])
+			}
+		} else if a := &c.leaderless[why]; len(a.names) > 0 {
+			o.judgeOutage(j, why, a)
+		}
+	}
+}
+
+// judgeOutage adds the fault of partitions that lack a leader for the same reason.
+func (o *Overview) judgeOutage(j *judge, why outage, a *affected) {
+	a.names.usersFirst()
+	nodes, do := nodesNamed(a.nodes), forPartitions("", a.names)
+	switch why {
+	case replicasClosed:
+		do.advice = fmt.Sprintf("They need their replicas on %s, which are closed: see above.", nodes)
+	case nodesDown:
+		do.advice = fmt.Sprintf("They have no majority without %s: start what is down, with its data.", nodes)
+		o.offerUnclean(&do, a, " Only if that is lost for good,")
+	case replicasLost:
+		do.advice = fmt.Sprintf("They have no majority, because their replicas on %s are lost or can't be trusted.", nodes)
+		o.offerUnclean(&do, a, " If that stays,")
+	case cachedRecords:
+		do.advice = fmt.Sprintf("After a crash, write.caching needs all replicas for an election, because the last records may only be on %s: start what is down.", nodes)
+		if !o.headless {
+			do.advice += " Or give those records up, and unset this config once there are leaders:"
+			for _, topic := range a.topics {
+				do.action = do.action.then("topic", "alter", topic, "--set", "unclean.leader.election.enable=true")
+			}
+		}
+	default:
+		do.advice = "Enough of their nodes run, so they should elect one within seconds. If this stays, check the network between the nodes, and look at their logs."
+	}
+	j.bad(do, "%s no leader, and can't be used: %s", a.names.counted("partition has", "partitions have"), a.names)
+}
+
+// offerUnclean adds the command that continues partitions without their majority, if the cluster
+// would take it. It must not touch partitions that have a better remedy.
+func (o *Overview) offerUnclean(do *remedy, a *affected, condition string) {
+	if o.headless || !o.upgraded() {
+		return
+	}
+	meant := map[string]bool{}
+	for _, name := range a.names {
+		meant[name] = true
+	}
+	which := slices.DeleteFunc(slices.Clone(a.topics), func(topic string) bool {
+		return slices.ContainsFunc(o.topic(topic).Partitions, func(p kmsg.MetadataResponseTopicPartition) bool {
+			return p.Leader < 0 && !meant[PartitionName(topic, p.Partition)]
+		})
+	})
+	if len(which) == 0 {
+		which = []string{a.topics[0], "-p", List(a.first)}
+	}
+	do.advice += condition + " see what would be lost, and then repeat this with --execute:"
+	do.action = slices.Concat(Action{"cluster", "elect", "--unclean"}, which)
+}
+
+func (c *census) withoutLeader() (n int) {
+	for i := range c.leaderless {
+		n += len(c.leaderless[i].names)
+	}
+	return n
+}
+
+func (c *census) growth() string {
+	return fmt.Sprintf("%s still getting more replicas: %s", c.growing.counted("partition is", "partitions are"), c.growing)
+}
+
+func (c *census) judgeLacking(j *judge) {
+	if len(c.growing) > 0 {
+		c.growing.usersFirst()
+		j.note(remedy{"Wait before you stop a node:", Action{"cluster", "restart-ready", "--wait"}, ShowMoves, ""}, "%s", c.growth())
+	}
+	names := c.lacking.names
+	if len(names) == 0 {
+		return
+	}
+	names.usersFirst()
+	do := forPartitions("They need a leader first.", names)
+	switch {
+	case len(c.absent.nodes) > 0:
+		do.advice = fmt.Sprintf("They wait for %s: see above. Stop no other node meanwhile.", nodesNamed(c.absent.nodes))
+	case len(c.full.nodes) > 0:
+		do.advice = fmt.Sprintf("They wait for space on %s. Stop no other node meanwhile.", nodesNamed(c.full.nodes))
+	case len(c.catchUp.nodes) > 0:
+		do = remedy{"Replicas are catching up. Wait before you stop another node:", Action{"cluster", "restart-ready", "--wait"}, ShowNodes, ""}
+	}
+	j.bad(do, "%s a replica: %s", names.counted("partition lacks", "partitions lack"), names)
+}
+
+// judgeFew advises three replicas if there are nodes for them. It never advises two, because such
+// a partition stops when either node does.
+func (o *Overview) judgeFew(j *judge, topics Named) {
+	takers := o.takers()
+	if len(topics) == 0 || len(takers) < 3 {
+		return
+	}
+	plan := slices.Concat(Action{"reassign", "plan"}, Action(topics[:min(namedTopics, len(topics))]), Action{"-r", "3"})
+	if len(takers) < len(o.nodes) {
+		plan = append(plan, "--to", List(takers))
+	}
+	j.note(remedy{"Give them more:", append(plan, "|", "chronik", "reassign", "start", "--plan", "-", "--wait"), AddReplicas, topics[0]},
+		"%s fewer than 3 replicas, and can't be used while a node is down: %s", topics.counted("topic has", "topics have"), topics)
+}

@@ -1,0 +1,141 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// agreement has the settings that must agree between the nodes of a cluster.
+type agreement struct {
+	gaps      []metadata.ListenerGap
+	gapsKnown bool
+	// configs has the compared configs of each node that describes them. A config without a value
+	// is empty, and one that the node's release lacks is missing.
+	configs map[int32]map[string]string
+	// set has the configs that are set on some node. Defaults may differ between releases.
+	set map[string]bool
+}
+
+// compared are the configs that are compared between nodes.
+var compared = slices.Concat(config.AccessConfigs, config.SharedConfigs())
+
+// describeCluster returns a request for all nodes, and for the gaps in their listeners.
+func describeCluster() *kmsg.DescribeClusterRequest {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.EndpointType, req.IncludeFencedBrokers = 1, true
+	req.UnknownTags.Set(metadata.ListenerGapsTag, nil)
+	return req
+}
+
+// addGaps takes an answer to describeCluster.
+func (a *agreement) addGaps(resp *kmsg.DescribeClusterResponse) {
+	resp.UnknownTags.Each(func(tag uint32, value []byte) {
+		if tag == metadata.ListenerGapsTag {
+			a.gapsKnown = json.Unmarshal(value, &a.gaps) == nil
+		}
+	})
+}
+
+// findGaps asks the nodes that have described their configs in turn, if the first answer has come
+// from a node of an earlier release.
+func (a *agreement) findGaps(ctx context.Context, cl *kgo.Client) {
+	for id := range a.configs {
+		if a.gapsKnown {
+			return
+		}
+		if resp, err := describeCluster().RequestWith(ctx, cl.Broker(int(id))); err == nil {
+			a.addGaps(resp)
+		}
+	}
+}
+
+// addConfigs takes the configs that a node has described.
+func (a *agreement) addConfigs(node int32, described []kmsg.DescribeConfigsResponseResourceConfig) {
+	if a.configs == nil {
+		a.configs, a.set = map[int32]map[string]string{}, map[string]bool{config.AuthorizerMode: true}
+	}
+	values := map[string]string{}
+	for _, c := range described {
+		values[c.Name] = ""
+		if d, ok := config.Brokers.Lookup(c.Name); ok && c.Value != nil {
+			values[c.Name] = d.Canonical(*c.Value)
+			a.set[c.Name] = a.set[c.Name] || c.Source != kmsg.ConfigSourceDefaultConfig
+		}
+	}
+	if _, ok := values[config.AuthorizerMode]; ok {
+		values[config.AuthorizerMode] = AuthorizerMode(values)
+	}
+	a.configs[node] = values
+}
+
+// Avoids reports whether a node is to get no partitions (metadata.Avoided). ListNodes finds it out.
+func (o *Overview) Avoids(node int32) bool {
+	return slices.Contains(metadata.Avoided(o.agreement.gaps), node)
+}
+
+func (a *agreement) judgeListeners(j *judge) {
+	for _, g := range a.gaps {
+		say, meanwhile := j.note, ""
+		if g.Common() {
+			say = j.bad
+			if len(metadata.Avoided(a.gaps)) > 0 {
+				meanwhile = " Until then only missing replicas go there, and other nodes lead where they can."
+			}
+		}
+		setting := fmt.Sprintf("--kafka-addr '%s://HOST:PORT?name=%s'", cmp.Or(strings.ToLower(g.Protocol), "PROTOCOL"), g.Listener)
+		if len(g.Lacking) > 0 {
+			advice := fmt.Sprintf("Restart %s with an additional %s, or remove the listener from all nodes.%s", nodesNamed(g.Lacking), setting, meanwhile)
+			say(remedy{advice: advice, step: ShowNodes}, "the listener %s of %s is missing on %s, so its clients can't use partitions that are led there",
+				g.Listener, nodesNamed(g.Serving), nodesNamed(g.Lacking))
+		}
+		if len(g.Differing) > 0 {
+			advice := fmt.Sprintf("Restart %s with %s for that listener.%s", nodesNamed(g.Differing), setting, meanwhile)
+			j.bad(remedy{advice: advice, step: ShowNodes}, "the listener %s has the protocol %s on %s, and another one on %s",
+				g.Listener, g.Protocol, nodesNamed(g.Serving), nodesNamed(g.Differing))
+		}
+	}
+}
+
+func (a *agreement) judgeConfigs(j *judge, nodes []*Node) {
+	for _, name := range compared {
+		var values []string
+		with := map[string][]int32{}
+		for _, n := range nodes {
+			if value, ok := a.configs[n.ID][name]; ok {
+				if with[value] = append(with[value], n.ID); len(with[value]) == 1 {
+					values = append(values, value)
+				}
+			}
+		}
+		if len(values) < 2 || !a.set[name] {
+			continue
+		}
+		for i, value := range values {
+			values[i] = cmp.Or(value, "not set") + " on " + nodesNamed(with[value])
+		}
+		say := j.note
+		if slices.Contains(config.AccessConfigs, name) {
+			say = j.bad
+		}
+		say(remedy{advice: "Give all nodes the same value, because clients get that of the node that serves them.", step: ShowNodes},
+			"the nodes differ in %s: %s", name, strings.Join(values, "; "))
+	}
+}
+
+// nodesNamed returns "node 1" or "nodes 1,2".
+func nodesNamed(ids []int32) string {
+	if len(ids) == 1 {
+		return "node " + List(ids)
+	}
+	return "nodes " + List(ids)
+}

@@ -1,0 +1,106 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+)
+
+// Refusal combines the error of a response with the message that came with it.
+func Refusal(err error, message string) error {
+	if err == nil || message == "" {
+		return err
+	}
+	if code, ok := errors.AsType[*kerr.Error](err); ok {
+		return refused{code, message}
+	}
+	return fmt.Errorf("%w: %s", err, message)
+}
+
+// refused is an error of Kafka's protocol whose general description gives way to the message that
+// came with it.
+type refused struct {
+	code    *kerr.Error
+	message string
+}
+
+func (r refused) Error() string { return r.code.Message + ": " + r.message }
+
+func (r refused) Unwrap() error { return r.code }
+
+// Answer is refusal for an error code and its message.
+func Answer(code int16, message *string) error {
+	if message == nil {
+		return kerr.ErrorForCode(code)
+	}
+	return Refusal(kerr.ErrorForCode(code), *message)
+}
+
+// SuperOnly is the refusal of a change that only a super user may make, so that no ACL helps.
+type SuperOnly struct{ error }
+
+// Unwrap returns the refusal.
+func (s SuperOnly) Unwrap() error { return s.error }
+
+// changeAnswer is Answer for the result of a request with auth.SuperOnlyTag.
+func changeAnswer(code int16, message *string, tags *kmsg.Tags) error {
+	refusal := Answer(code, message)
+	if refusal == nil {
+		return nil
+	}
+	only, err := readTagged[bool](tags, auth.SuperOnlyTag, errUntagged)
+	if err == nil && *only || err != nil && message != nil && superOnlyIn(*message) {
+		return SuperOnly{refusal}
+	}
+	return refusal
+}
+
+// Size formats a number of bytes for people.
+func Size(n int64) string {
+	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
+	f, i := float64(n), 0
+	for f >= 1024 && i < len(units)-1 {
+		f, i = f/1024, i+1
+	}
+	if i == 0 {
+		return fmt.Sprintf("%d B", n)
+	}
+	return fmt.Sprintf("%.1f %s", f, units[i])
+}
+
+// List joins numbers for a table.
+func List(ids []int32) string {
+	if len(ids) == 0 {
+		return "-"
+	}
+	return strings.Trim(strings.ReplaceAll(fmt.Sprint(ids), " ", ","), "[]")
+}
+
+// OrDash returns s, or a dash if it is empty, so that a table keeps its columns.
+func OrDash(s string) string {
+	if s == "" {
+		return "-"
+	}
+	return s
+}
+
+// Number formats n, or returns a dash if n is negative, which means unknown.
+func Number(n int64) string {
+	if n < 0 {
+		return "-"
+	}
+	return fmt.Sprint(n)
+}
+
+// orEmpty returns an empty list for nil, which would be null in JSON.
+func orEmpty(ids []int32) []int32 {
+	if ids == nil {
+		return []int32{}
+	}
+	return ids
+}

@@ -1,0 +1,177 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// Audit lists the ways into a cluster without permission, and how to close them.
+type Audit struct {
+	Cluster  string    `json:"cluster"`
+	Findings []Finding `json:"findings"`
+	// SuperUsers are those of all nodes.
+	SuperUsers []auth.Principal `json:"super_users"`
+}
+
+// Closed says whether nothing is wrong.
+func (a *Audit) Closed() bool {
+	return !slices.ContainsFunc(a.Findings, func(f Finding) bool { return f.Bad })
+}
+
+// Bad adds a fault and its remedy.
+func (a *Audit) Bad(do, what string, args ...any) {
+	a.Findings = append(a.Findings, Finding{Bad: true, What: fmt.Sprintf(what, args...), Do: do})
+}
+
+// Note adds a remark.
+func (a *Audit) Note(do, what string, args ...any) {
+	a.Findings = append(a.Findings, Finding{What: fmt.Sprintf(what, args...), Do: do})
+}
+
+// Audit checks the access to the ports of all nodes, and whether and for which users ACLs apply.
+func (s *Cluster) Audit(ctx context.Context) (*Audit, error) {
+	o := &Overview{}
+	if err := s.ListNodes(ctx, o); err != nil {
+		return nil, err
+	}
+	a, super := &Audit{Findings: []Finding{}}, map[auth.Principal]bool{}
+	modes := map[string][]int32{}
+	for _, n := range o.nodes {
+		if !n.Up {
+			a.Note("Run the command again when it is back.", "node %d can't be reached, and was not looked at", n.ID)
+			continue
+		}
+		configs, err := s.SecurityConfigs(ctx, n.ID)
+		if err != nil {
+			return nil, fmt.Errorf("the configs of node %d: %w", n.ID, err)
+		}
+		ports := config.ParsePorts(configs[config.NodePorts])
+		if len(ports) == 0 {
+			a.Note("Upgrade it, and run the command again.", "node %d does not report the access to its ports", n.ID)
+		}
+		for _, p := range ports {
+			a.port(n.ID, p)
+		}
+		mode := AuthorizerMode(configs)
+		modes[mode] = append(modes[mode], n.ID)
+		maps.Copy(super, auth.ParseSuperUsers(configs[config.SuperUsers]))
+		if strings.EqualFold(configs[config.AllowWithoutACL], "true") {
+			a.Note("Set allow.everyone.if.no.acl.found to false once each topic has the ACLs that it needs.", "on node %d every client may use the topics and groups that no ACL covers", n.ID)
+		}
+	}
+	a.Cluster, a.SuperUsers = o.cluster, slices.Sorted(maps.Keys(super))
+	a.permissions(modes)
+	if err := a.letters(ctx, s); err != nil {
+		return nil, err
+	}
+	return a, nil
+}
+
+// AuthorizerMode says whether ACLs apply, by the configs of a node: off, trial or enforce.
+func AuthorizerMode(configs map[string]string) string {
+	switch {
+	case configs[config.AuthorizerMode] != "":
+		return configs[config.AuthorizerMode]
+	case configs[config.AuthorizerClass] != "":
+		return config.AuthorizerEnforce
+	}
+	return config.AuthorizerOff
+}
+
+// SecurityConfigs returns the configs of a node about logins and permissions. The super users are
+// those of the cluster and those that the node was started with.
+func (s *Cluster) SecurityConfigs(ctx context.Context, node int32) (map[string]string, error) {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.IncludeSynonyms = true
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(node),
+		ConfigNames: []string{config.NodePorts, config.AuthorizerMode, config.AuthorizerClass, config.SuperUsers, config.AllowWithoutACL}}}
+	resp, err := req.RequestWith(ctx, s.Client)
+	if err != nil {
+		return nil, err
+	}
+	values := map[string]string{}
+	for _, r := range resp.Resources {
+		if err := Answer(r.ErrorCode, r.ErrorMessage); err != nil {
+			return nil, err
+		}
+		for _, c := range r.Configs {
+			if c.Value != nil {
+				values[c.Name] = *c.Value
+			}
+			for _, layer := range c.ConfigSynonyms {
+				if c.Name == config.SuperUsers && layer.Value != nil {
+					values[c.Name] += ";" + *layer.Value
+				}
+			}
+		}
+	}
+	return values, nil
+}
+
+// port judges the access to a port of a node.
+func (a *Audit) port(node int32, p config.Port) {
+	what := fmt.Sprintf("node %d: any program that reaches %s", node, p.Addr)
+	const login = "Use a listener with a login and TLS: sasl_ssl:// or ssl:// before the address in --kafka-addr. docs/security.md has the steps."
+	if p.TrustsLocal() {
+		a.Note("Start the node with --trust-local=false.",
+			"node %d: %s (--admin-addr) trusts programs on the node's machine, and so the clients of a proxy there", node, p.Addr)
+	}
+	switch {
+	case p.Name == config.PeerPort && p.Who == config.ForEveryone:
+		a.Bad("Start every node with --certs-dir, and without --peer-tls=optional.", "%s (--raft-addr) can join the cluster as a node, and read everything", what)
+	case p.Name == config.PeerPort:
+	case p.Name == config.AdminPort && p.Who == config.ForEveryone && !p.Local():
+		a.Bad("Start the node with --metrics-access users, and with --certs-dir.", "%s (--admin-addr) can read metrics, which name topics and groups", what)
+	case p.Name == config.ConsolePort && p.Who == config.ForEveryone && !p.Local():
+		a.Bad("Start the node with --console-access users, and with --certs-dir.", "%s (--admin-addr) can use the console without a login", what)
+	case p.Name == config.RegistryPort && p.Who == config.ForEveryone && !p.Local():
+		a.Bad("Start the node with --schema-registry-access users, and with --certs-dir.", "%s (--schema-registry-addr) can use the schema registry without a login", what)
+	case p.Name == config.AdminPort, p.Name == config.ConsolePort, p.Name == config.RegistryPort:
+	case p.Local() && (p.Who == config.ForEveryone || !p.TLS):
+		a.Note("", "node %d: programs on its own machine can use the listener %s at %s without a certificate", node, p.Name, p.Addr)
+	case p.Who == config.ForEveryone:
+		a.Bad(login, "%s can use the listener %s without a login", what, p.Name)
+	case !p.TLS:
+		a.Bad(login, "node %d: connections to %s (listener %s) are not encrypted", node, p.Addr, p.Name)
+	}
+}
+
+// permissions judges whether ACLs apply, and lists the super users. modes has the nodes for each
+// mode.
+func (a *Audit) permissions(modes map[string][]int32) {
+	if nodes := modes[config.AuthorizerOff]; len(nodes) > 0 {
+		a.Bad("Write ACLs, and enforce them: docs/security.md has the steps.", "ACLs are off: every client that may connect may do everything")
+	}
+	if nodes := modes[config.AuthorizerTrial]; len(nodes) > 0 {
+		a.Bad("chronik acl mode enforce", "ACLs are on trial: refusals are only logged")
+	}
+	for _, who := range a.SuperUsers {
+		if who == auth.Anonymous {
+			a.Bad("Take it out of super.users.", "every client without a login is a super user (%s)", who)
+			continue
+		}
+		a.Note("", "%s is a super user, and may do everything", who)
+	}
+}
+
+// Certificates judges when the certificates of listeners end, by the addresses of the nodes.
+func (a *Audit) Certificates(ends map[string]time.Time, now time.Time) {
+	const renew = "Renew it: chronik cert node ID HOST, and copy the files. The node needs no restart."
+	for _, addr := range slices.Sorted(maps.Keys(ends)) {
+		switch left := ends[addr].Sub(now); {
+		case left < 14*24*time.Hour:
+			a.Bad(renew, "the certificate at %s ends on %s", addr, ends[addr].UTC().Format(time.DateOnly))
+		case left < 60*24*time.Hour:
+			a.Note(renew, "the certificate at %s ends on %s", addr, ends[addr].UTC().Format(time.DateOnly))
+		}
+	}
+}

@@ -1,0 +1,83 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+)
+
+// Bucket is the state of a cluster's tiered storage and backups.
+type Bucket struct{ objformat.Status }
+
+// ErrNoBucket is the answer of a cluster that does not describe a bucket.
+var ErrNoBucket = errors.New("the cluster has no bucket, or you may not describe the cluster: start all nodes with --remote-url")
+
+// DescribeBucket asks the cluster about its bucket.
+func (s *Cluster) DescribeBucket(ctx context.Context) (*Bucket, error) {
+	return describeTagged[Bucket](ctx, s, objformat.Tag, nil, ErrNoBucket)
+}
+
+// DescribeTopicInBucket is DescribeBucket with the problems of only one topic, and of the nodes.
+func (s *Cluster) DescribeTopicInBucket(ctx context.Context, topic string) (objformat.Usage, error) {
+	q := objformat.Query{Topic: topic}
+	query, _ := json.Marshal(q) // a text can't fail
+	st, err := describeTagged[objformat.Status](ctx, s, objformat.Tag, query, ErrNoBucket)
+	if err != nil {
+		return objformat.Usage{}, err
+	}
+	return st.Answering(q), nil
+}
+
+// Execute has the cluster begin or delete a backup, or restore a topic.
+func (s *Cluster) Execute(ctx context.Context, o objformat.Command) error {
+	result, err := orderTagged[objformat.Result](ctx, s, objformat.Tag, o, ErrNoBucket)
+	if err == nil && result.Error != "" {
+		err = errors.New(result.Error)
+	}
+	return err
+}
+
+// Summary is one line about the bucket.
+func (b *Bucket) Summary() string {
+	last := "there is no backup"
+	if done, ok := objformat.LastDone(b.Backups); ok {
+		last = fmt.Sprintf("the last backup, %s, is %v old", done.Name, max(time.Since(done.Began), 0).Round(time.Second))
+	} else if b.Unlisted != "" {
+		last = "the backups are unknown"
+	}
+	return fmt.Sprintf("%s in the bucket; %s only on the nodes, of which %s wait for their upload; %s", Size(b.InBucket), Size(b.OnlyLocal), Size(b.Waiting), last)
+}
+
+// lateUploads is how long uploads may be behind, and lateBackup how much later than after two
+// intervals a backup may be complete.
+const lateUploads, lateBackup = 15 * time.Minute, time.Hour
+
+// judge adds the findings about a bucket, which may be nil.
+func (b *Bucket) judge(j *judge) {
+	if b == nil {
+		return
+	}
+	for _, p := range b.Problems {
+		j.bad(remedy{advice: "The work goes on by itself once the cause is gone."}, "work in the bucket fails: %s", p)
+	}
+	if late := time.Duration(b.Overdue) * time.Second; late > lateUploads {
+		j.bad(remedy{advice: "Check the store, the network and " + config.RemoteCopyRate + ", before the disks fill."}, "uploads have been behind for %v", late)
+	}
+	if b.Restoring > 0 {
+		j.bad(remedy{advice: "Each serves clients once it has its records."}, "partitions that are being restored: %d", b.Restoring)
+	}
+	n := len(b.Backups)
+	done, ok := objformat.LastDone(b.Backups)
+	switch age := time.Since(done.Began); {
+	case n > 0 && b.Backups[n-1].State == objformat.Failed:
+		last := b.Backups[n-1]
+		j.bad(remedy{advice: "Remove the cause, and make another with chronik backup create."}, "backup %s has failed: %s", last.Name, last.Note)
+	case ok && b.Interval > 0 && (age-lateBackup)/2 > config.Milliseconds(b.Interval):
+		j.bad(remedy{advice: "See what the next one waits for:", action: Action{"backup", "list"}}, "the last backup is %v old", age.Round(time.Minute))
+	}
+}

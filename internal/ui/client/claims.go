@@ -1,0 +1,71 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+)
+
+// claims are the nodes that wait with a new data directory.
+type claims []metadata.Claim
+
+// claimsIn returns the claims in an answer. Kafka and earlier releases send none.
+func claimsIn(resp *kmsg.DescribeQuorumResponse) (all claims) {
+	resp.UnknownTags.Each(func(tag uint32, value []byte) {
+		if tag == metadata.ClaimsTag && json.Unmarshal(value, &all) != nil {
+			all = nil
+		}
+	})
+	return all
+}
+
+// Claim returns why a node waits with a new data directory, if it does. It adds the node's
+// partitions without a leader, as far as the user may describe them.
+func (o *Overview) Claim(node int32) (_ metadata.Claim, waits bool) {
+	i := slices.IndexFunc(o.claims, func(c metadata.Claim) bool { return c.Node == node })
+	if i < 0 {
+		return metadata.Claim{}, false
+	}
+	var names Named
+	for k := range o.topics {
+		t := &o.topics[k]
+		for _, p := range t.Partitions {
+			if p.Leader < 0 && slices.Contains(p.Replicas, node) {
+				names = append(names, PartitionName(*t.Topic, p.Partition))
+			}
+		}
+	}
+	claim := o.claims[i]
+	if names.usersFirst(); claim.Needed > 0 && len(names) > 0 {
+		claim.Why += "; without a leader: " + names.String()
+	}
+	return claim, true
+}
+
+// judgeClaim adds the finding about a node that waits.
+func judgeClaim(j *judge, c metadata.Claim) {
+	do := remedy{advice: "If the old disk is only unmounted, stop the node and mount it. Start all other nodes.", step: ShowNodes}
+	if c.Needed > 0 {
+		do.advice += " If the disk is lost and this stays, give it up, with the records that only it had:"
+		do.action = Action{"cluster", "abandon-disk", fmt.Sprint(c.Node), "--execute"}
+	}
+	j.bad(do, "node %d waits with an empty disk, because its old one can't be retired: %s", c.Node, c.Why)
+}
+
+// AbandonDisk gives up the old data directory of a node that has a Claim. The caller checks that it
+// has: Kafka and earlier releases take the request for the removal of the node.
+func (s *Cluster) AbandonDisk(ctx context.Context, node int32) error {
+	req := kmsg.NewPtrUnregisterBrokerRequest()
+	req.BrokerID = node
+	req.UnknownTags.Set(metadata.AbandonTag, nil)
+	resp, err := req.RequestWith(ctx, s.Client)
+	if err != nil {
+		return err
+	}
+	return Answer(resp.ErrorCode, resp.ErrorMessage)
+}

@@ -1,0 +1,310 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+const OwnersHelp = "WHAT is broker:ID for one broker, brokers for the configs of all brokers, or group:NAME for a group."
+
+// Owner is a broker or a group, whose configs are in table. The broker with an empty name stands
+// for all of them.
+type Owner struct {
+	Kind  kmsg.ConfigResourceType
+	Name  string
+	Table *config.Table
+}
+
+func parseOwner(text string) (Owner, error) {
+	kind, name, named := strings.Cut(text, ":")
+	switch {
+	case text == "brokers":
+		return Owner{kmsg.ConfigResourceTypeBroker, "", config.Brokers}, nil
+	case kind == "broker" && named:
+		if id, err := strconv.ParseInt(name, 10, 32); err != nil || id < 0 {
+			return Owner{}, fmt.Errorf("%q is not a broker's id: give the number of the node, for example broker:1, or brokers for all", name)
+		}
+		return Owner{kmsg.ConfigResourceTypeBroker, name, config.Brokers}, nil
+	case kind == "group" && name != "":
+		return Owner{kmsg.ConfigResourceTypeGroupConfig, name, config.Groups}, nil
+	case kind == "topic":
+		return Owner{}, errors.New("for topics, use chronik topic describe --all-configs and chronik topic alter")
+	}
+	return Owner{}, fmt.Errorf("%q has no configs here. %s", text, OwnersHelp)
+}
+
+// Owner is parseOwner, and finds out whether there is such a broker.
+func (s *Cluster) Owner(ctx context.Context, text string) (Owner, error) {
+	of, err := parseOwner(text)
+	if err != nil || of.Kind != kmsg.ConfigResourceTypeBroker || of.Name == "" {
+		return of, err
+	}
+	brokers, err := s.Admin.ListBrokers(ctx)
+	if err == nil && !slices.Contains(brokerNames(brokers), of.Name) {
+		err = fmt.Errorf("there is no broker %s, or it is down: the brokers are %s", of.Name, strings.Join(brokerNames(brokers), ", "))
+	}
+	return of, err
+}
+
+// OwnedConfig is a config that a broker or a group has.
+type OwnedConfig struct {
+	Config
+	ReadOnly bool `json:"read_only"` // it changes with a restart only
+}
+
+// Configs returns the configs with the given names, or those that are set if there are no names, or
+// all.
+func (s *Cluster) Configs(ctx context.Context, of Owner, names []string, all bool) ([]OwnedConfig, error) {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	r := kmsg.NewDescribeConfigsRequestResource()
+	r.ResourceType, r.ResourceName = of.Kind, of.Name
+	if len(names) > 0 {
+		r.ConfigNames = names
+	}
+	req.Resources = append(req.Resources, r)
+	rows := []OwnedConfig{}
+	for _, shard := range s.Client.RequestSharded(ctx, req) {
+		if shard.Err != nil {
+			return nil, fmt.Errorf("%s: %w", of, shard.Err)
+		}
+		for _, r := range shard.Resp.(*kmsg.DescribeConfigsResponse).Resources {
+			if err := Answer(r.ErrorCode, r.ErrorMessage); err != nil {
+				return nil, fmt.Errorf("%s: %w", of, err)
+			}
+			for _, c := range r.Configs {
+				if all || len(names) > 0 || c.Source != kmsg.ConfigSourceDefaultConfig {
+					rows = append(rows, OwnedConfig{Config{c.Name, c.Value, c.Source.String()}, c.ReadOnly})
+				}
+			}
+		}
+	}
+	for _, name := range names {
+		if slices.ContainsFunc(rows, func(r OwnedConfig) bool { return r.Name == name }) {
+			continue
+		}
+		if _, known := of.Table.Lookup(name); !known {
+			return nil, fmt.Errorf("there is no config %q: chronik config show %s --all lists them", name, of)
+		}
+		s.Note(name + " is not set") // on the brokers as a whole
+	}
+	sortBy(rows, func(r OwnedConfig) string { return r.Name })
+	return rows, nil
+}
+
+// String returns the name of the owner in the form that parseOwner reads.
+func (of Owner) String() string {
+	switch {
+	case of.Kind == kmsg.ConfigResourceTypeGroupConfig:
+		return "group:" + of.Name
+	case of.Name == "":
+		return "brokers"
+	}
+	return "broker:" + of.Name
+}
+
+// OwnerAlterations returns the changes that ops would make on a broker or a group.
+func (s *Cluster) OwnerAlterations(ctx context.Context, of Owner, ops []kadm.AlterConfig) ([]Alteration, error) {
+	now, err := s.Configs(ctx, of, nil, true)
+	if err != nil {
+		return nil, err
+	}
+	rows := []Alteration{}
+	for _, op := range ops {
+		row := Alteration{Config: op.Name}
+		set := false
+		if i := slices.IndexFunc(now, func(c OwnedConfig) bool { return c.Name == op.Name }); i >= 0 {
+			row.From, set = now[i].Value, strings.HasPrefix(now[i].Source, "DYNAMIC")
+		}
+		row.change(op, topicConfig(of, op.Name), set)
+		rows = append(rows, row)
+	}
+	return rows, nil
+}
+
+// topicConfig returns the topic config whose default a broker config is, else its own name.
+func topicConfig(of Owner, name string) string {
+	if of.Kind == kmsg.ConfigResourceTypeBroker {
+		for _, d := range config.Topics.Defs() {
+			if slices.ContainsFunc(d.Synonyms, func(s config.Synonym) bool { return s.Name == name }) {
+				return d.Name
+			}
+		}
+	}
+	return name
+}
+
+// FromTyped turns values as people type them, such as 7d and 1GB, into Kafka's. It leaves configs
+// alone that it does not know, for clusters that know more.
+func (s *Cluster) FromTyped(table *config.Table, values map[string]*string) error {
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		d, ok := table.Lookup(name)
+		if !ok {
+			continue
+		}
+		typed := *values[name]
+		value, err := d.FromTyped(typed)
+		errs = append(errs, err)
+		if value != typed {
+			values[name] = &value
+			if n, err := config.ParseBytes(typed); err == nil && strconv.FormatInt(n, 10) == value { // 5m may be minutes
+				s.Note(config.SayBytes(typed))
+			}
+		}
+		s.Note(table.Caveat(name, value))
+	}
+	return errors.Join(errs...)
+}
+
+// NoteInert prints a note for each config that is set and has no effect.
+func (s *Cluster) NoteInert(table *config.Table, ops []kadm.AlterConfig) {
+	for _, op := range ops {
+		if d, ok := table.Lookup(op.Name); ok && d.Inert && op.Op != kadm.DeleteConfig {
+			s.Note(fmt.Sprintf("%s: %s", op.Name, d.Doc))
+		}
+	}
+}
+
+func configSet(name, value string) kadm.AlterConfig {
+	return kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: &value}
+}
+
+func brokerNames(brokers kadm.BrokerDetails) (names []string) {
+	for _, id := range brokers.NodeIDs() {
+		names = append(names, strconv.Itoa(int(id)))
+	}
+	return names
+}
+
+// Alter changes the configs of topics or brokers. The broker with an empty name stands for all of
+// them.
+func (s *Cluster) Alter(ctx context.Context, kind kmsg.ConfigResourceType, names []string, ops ...kadm.AlterConfig) error {
+	return s.AlterOrCheck(ctx, kind, names, false, ops...)
+}
+
+// AlterOrCheck is alter, or with dry only asks whether the change would be accepted.
+func (s *Cluster) AlterOrCheck(ctx context.Context, kind kmsg.ConfigResourceType, names []string, dry bool, ops ...kadm.AlterConfig) error {
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.ValidateOnly = dry
+	for _, name := range names {
+		r := kmsg.NewIncrementalAlterConfigsRequestResource()
+		r.ResourceType, r.ResourceName = kind, name
+		r.UnknownTags.Set(auth.SuperOnlyTag, nil)
+		for _, op := range ops {
+			c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
+			c.Name, c.Op, c.Value = op.Name, kmsg.IncrementalAlterConfigOp(op.Op), op.Value
+			r.Configs = append(r.Configs, c)
+		}
+		req.Resources = append(req.Resources, r)
+	}
+	var errs []error
+	for _, shard := range s.Client.RequestSharded(ctx, req) {
+		if shard.Err != nil {
+			errs = append(errs, shard.Err)
+			continue
+		}
+		for _, r := range shard.Resp.(*kmsg.IncrementalAlterConfigsResponse).Resources {
+			if err := changeAnswer(r.ErrorCode, r.ErrorMessage, &r.UnknownTags); err != nil {
+				errs = append(errs, fmt.Errorf("configs of %s %s: %w", strings.ToLower(kind.String()), OrDash(r.ResourceName), err))
+			}
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// Alteration is a config that would change.
+type Alteration struct {
+	Topic  string  `json:"topic,omitempty"` // empty for the config of a broker or a group
+	Config string  `json:"config"`
+	From   *string `json:"from"`
+	To     *string `json:"to"`      // null: the default
+	Loses  bool    `json:"deletes"` // the change may delete records
+}
+
+// Alterations returns the changes that edits would make.
+func (s *Cluster) Alterations(ctx context.Context, edits []kadm.AlterConfig, names []string) ([]Alteration, error) {
+	all, err := s.Admin.DescribeTopicConfigs(ctx, names...)
+	if err != nil {
+		return nil, err
+	}
+	rows := []Alteration{}
+	for _, t := range all {
+		if t.Err != nil {
+			return nil, fmt.Errorf("%s: %w", t.Name, Refusal(t.Err, t.ErrMessage))
+		}
+		for _, e := range edits {
+			row := Alteration{Topic: t.Name, Config: e.Name}
+			set := false
+			if i := slices.IndexFunc(t.Configs, func(c kadm.Config) bool { return c.Key == e.Name }); i >= 0 {
+				row.From, set = t.Configs[i].Value, t.Configs[i].Source == kmsg.ConfigSourceDynamicTopicConfig
+			}
+			row.change(e, e.Name, set)
+			rows = append(rows, row)
+		}
+	}
+	return rows, nil
+}
+
+// change completes a row whose value so far is in From. topicConfig is the topic config that
+// decides the change's effect, and set says whether the config has a value of its own so far.
+func (r *Alteration) change(e kadm.AlterConfig, topicConfig string, set bool) {
+	switch r.To = e.Value; e.Op {
+	case kadm.AppendConfig, kadm.SubtractConfig:
+		r.To = edited(r.From, e)
+	case kadm.DeleteConfig:
+		r.To = nil
+	}
+	r.Loses = losesRecords(topicConfig, r.From, r.To) && (r.To != nil || set)
+}
+
+// edited returns a list after values were added to it or removed from it.
+func edited(from *string, e kadm.AlterConfig) *string {
+	var list []string
+	if from != nil && *from != "" {
+		list = strings.Split(*from, ",")
+	}
+	for _, v := range strings.Split(*e.Value, ",") {
+		list = slices.DeleteFunc(list, func(have string) bool { return have == v })
+		if e.Op == kadm.AppendConfig {
+			list = append(list, v)
+		}
+	}
+	to := strings.Join(list, ",")
+	return &to
+}
+
+// losesRecords reports whether a change may make the topic delete records that it would keep
+// otherwise: a lower retention, a retention reset to a default that is not known here, an
+// additional cleanup policy, or the end of tiered storage.
+func losesRecords(name string, before, after *string) bool {
+	switch name {
+	case "remote.storage.enable":
+		on := func(v *string) bool { return v != nil && strings.EqualFold(strings.TrimSpace(*v), "true") }
+		return on(before) && !on(after)
+	case "retention.ms", "retention.bytes":
+		if before == nil || after == nil {
+			return true
+		}
+		from, fromErr := strconv.ParseInt(*before, 10, 64)
+		to, toErr := strconv.ParseInt(*after, 10, 64)
+		return fromErr != nil || toErr == nil && to >= 0 && (from < 0 || to < from)
+	case "cleanup.policy":
+		if before == nil || after == nil {
+			return true
+		}
+		had := strings.Split(*before, ",")
+		return slices.ContainsFunc(strings.Split(*after, ","), func(p string) bool { return p != "" && !slices.Contains(had, p) })
+	}
+	return false
+}

@@ -1,0 +1,74 @@
+package client
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// damageAdvice is the advice for damaged records.
+const damageAdvice = "Nodes repair them from other replicas, if there are any. If this stays, look at their logs: docs/damage.md has the steps."
+
+// damage names the replicas with known damage, and is empty if there are none. It leaves out topics
+// that the user may not describe, and nodes of an earlier release.
+func (o *Overview) damage() string {
+	var replicas Named
+	for _, n := range o.nodes {
+		for _, t := range o.held[n.ID] {
+			for _, p := range t.Partitions {
+				if hasDamagedTag(&p.UnknownTags) && o.topic(t.Topic) != nil {
+					replicas = append(replicas, fmt.Sprintf("%s on node %d", PartitionName(t.Topic, p.Partition), n.ID))
+				}
+			}
+		}
+	}
+	if len(replicas) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s damaged records: %s", replicas.counted("replica has", "replicas have"), replicas)
+}
+
+// lastSound names the damaged partitions whose only sound replica is on a node, or on any node if
+// it is -1. Replicas of an earlier release do not count as sound: if they are damaged too, a wait
+// for the repair would never end.
+func (o *Overview) lastSound(node int32) (names Named) {
+	damaged := map[record.TopicPartition][]int32{}
+	for _, n := range o.nodes {
+		for _, t := range o.held[n.ID] {
+			for _, p := range t.Partitions {
+				if hasDamagedTag(&p.UnknownTags) {
+					of := record.TopicPartition{Topic: t.Topic, Partition: p.Partition}
+					damaged[of] = append(damaged[of], n.ID)
+				}
+			}
+		}
+	}
+	for i := range o.topics {
+		t := &o.topics[i]
+		for j := range t.Partitions {
+			p := &t.Partitions[j]
+			var sound []int32
+			repairs := false
+			for _, id := range p.ISR {
+				if slices.Contains(damaged[record.TopicPartition{Topic: *t.Topic, Partition: p.Partition}], id) {
+					repairs = true
+				} else if slices.Contains(o.reportsDamage, id) {
+					sound = append(sound, id)
+				}
+			}
+			if repairs && len(sound) == 1 && (node < 0 || sound[0] == node) {
+				names = append(names, PartitionName(*t.Topic, p.Partition))
+			}
+		}
+	}
+	return names
+}
+
+func hasDamagedTag(tags *kmsg.Tags) (found bool) {
+	tags.Each(func(tag uint32, _ []byte) { found = found || tag == metadata.DamagedTag })
+	return found
+}

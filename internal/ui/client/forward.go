@@ -1,0 +1,80 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// decoded returns a record as it is matched and shown.
+func (q *Newest) decoded(r *kgo.Record) *kgo.Record {
+	if q.Decode != nil {
+		r = new(*r) // a copy, or the batch would keep all decoded values in memory
+		q.Decode(r)
+	}
+	return r
+}
+
+// advance returns the next records of a partition that is read forwards, and moves t behind them.
+func (s *Cluster) advance(ctx context.Context, topic string, id kadm.TopicID, t *tail) ([]*kgo.Record, error) {
+	records, next, err := s.fetch(ctx, topic, id, t, t.start)
+	if err != nil {
+		return nil, err
+	}
+	if next <= t.start {
+		return nil, fmt.Errorf("%s-%d: the leader sends nothing at offset %d: try again", topic, t.partition, t.start)
+	}
+	t.start, t.bytes = next, min(4*t.bytes, fetchBytes)
+	return slices.DeleteFunc(records, func(r *kgo.Record) bool { return r.Offset >= t.next }), nil
+}
+
+// forward is window for the oldest records. It negates their times, so that the same order
+// puts them first.
+func (s *Cluster) forward(ctx context.Context, q Newest, id kadm.TopicID, t *tail) (found []Clipped, searched, size int64, err error) {
+	records, err := s.advance(ctx, q.Topic, id, t)
+	for _, r := range records {
+		if t.kept == q.Most {
+			t.start = r.Offset
+			break
+		}
+		n := len(r.Key) + len(r.Value)
+		searched, size, t.at = searched+1, size+int64(n), min(t.at, -r.Timestamp.UnixMilli())
+		if r = q.decoded(r); q.Match == nil || q.Match(r) {
+			c := ClipRecord(r, n, q.Clip)
+			c.at = t.at
+			found, t.kept = append(found, c), t.kept+1
+		}
+	}
+	return found, searched, size, err
+}
+
+// Scan calls f with the matches of all pages of q, whole, by partition and offset. It ignores the
+// limits of q, and fails at once if a partition can't be read.
+func (s *Cluster) Scan(ctx context.Context, q Newest, f func(*kgo.Record) error) error {
+	id, tails, unread, err := s.tails(ctx, q)
+	if err != nil {
+		return err
+	}
+	if err := unread.Err(); err != nil {
+		return err
+	}
+	for _, t := range tails {
+		for t.start < t.next {
+			records, err := s.advance(ctx, q.Topic, id, t)
+			if err != nil {
+				return err
+			}
+			for _, r := range records {
+				if r = q.decoded(r); q.Match == nil || q.Match(r) {
+					if err := f(r); err != nil {
+						return err
+					}
+				}
+			}
+		}
+	}
+	return ctx.Err() // Decode may have given up
+}

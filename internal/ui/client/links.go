@@ -1,0 +1,146 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// Link is the state of a link.
+type Link struct{ metadata.LinkStatus }
+
+var errNoLinks = errors.New("the cluster tells nothing about links: give the brokers of the Chronik cluster that has the mirrors, and a user who may describe it")
+
+// DescribeLinks describes one link with its partitions or, for an empty name, all without them.
+func (s *Cluster) DescribeLinks(ctx context.Context, name string) ([]Link, error) {
+	query, _ := json.Marshal(metadata.LinkQuery{Name: name}) // texts can't fail
+	links, err := describeTagged[[]Link](ctx, s, metadata.LinksTag, query, errNoLinks)
+	if err != nil {
+		return nil, err
+	}
+	if name != "" && len(*links) == 0 {
+		return nil, fmt.Errorf("there is no link %s: chronik link status lists them", name)
+	}
+	return *links, nil
+}
+
+// ExecuteLinkCommand has the cluster check or execute a command.
+func (s *Cluster) ExecuteLinkCommand(ctx context.Context, o metadata.LinkCommand) (*metadata.LinkResult, error) {
+	result, err := orderTagged[metadata.LinkResult](ctx, s, metadata.LinksTag, o, errNoLinks)
+	if err == nil && result.Error != "" {
+		err = errors.New(result.Error)
+	}
+	return result, err
+}
+
+// PromotionNotes returns the notes for someone who waits for the promotion of some topics: those
+// about the link, and the obstacles of these topics only.
+func (l Link) PromotionNotes(topics []string) []string {
+	obstacles := l.Obstacles
+	if obstacles == nil {
+		obstacles = obstaclesIn(l.Notes)
+	}
+	notes := slices.DeleteFunc(slices.Clone(l.Notes), func(note string) bool {
+		return slices.ContainsFunc(obstacles, func(o metadata.Obstacle) bool { return o.Note == note })
+	})
+	for _, o := range obstacles {
+		if slices.Contains(topics, o.Topic) {
+			notes = append(notes, o.Note)
+		}
+	}
+	return notes
+}
+
+// State is one word about a mirror of the link.
+func (l Link) State(m metadata.MirrorStatus) string {
+	switch {
+	case m.Stage != metadata.Copying:
+	case m.Failure != "":
+		return "failed"
+	case l.Paused:
+		return "paused"
+	case m.Waits != "":
+		return "waiting"
+	}
+	return string(m.Stage)
+}
+
+// LagTime returns a lag for people.
+func LagTime(p metadata.Progress) time.Duration {
+	return config.Milliseconds(p.LagMs).Truncate(time.Second)
+}
+
+// Summary is one line about the link.
+func (l Link) Summary() string {
+	var sum metadata.Progress
+	var states []string
+	counts := map[string]int{}
+	for _, m := range l.Mirrors {
+		if counts[l.State(m)]++; m.ReadOnly() {
+			sum.Add(m.Progress)
+		}
+	}
+	for _, state := range slices.Sorted(maps.Keys(counts)) {
+		states = append(states, fmt.Sprint(counts[state], " ", state))
+	}
+	name := l.Name
+	if l.Paused {
+		name += " (paused)"
+	}
+	return fmt.Sprintf("link %s: %s; lag %d offsets, %v", name, cmp.Or(strings.Join(states, ", "), "no topics"), sum.Lag, LagTime(sum))
+}
+
+// lateMirror is the lag that is a fault.
+const lateMirror = 5 * time.Minute
+
+// Findings returns what an operator should know about the link.
+func (l Link) Findings() []Finding {
+	j := &judge{}
+	l.judge(j)
+	for _, note := range l.Notes {
+		j.note(remedy{}, "%s", note)
+	}
+	return j.found
+}
+
+func (l Link) judge(j *judge) {
+	for _, p := range l.Problems {
+		j.bad(remedy{}, "link %s: %s", l.Name, p)
+	}
+	var failed, late, missed []metadata.MirrorStatus
+	for _, m := range l.Mirrors {
+		switch {
+		case !m.ReadOnly():
+		case m.Failure != "":
+			failed = append(failed, m)
+		case LagTime(m.Progress) >= lateMirror && !l.Paused:
+			late = append(late, m)
+		case m.Missed > 0:
+			missed = append(missed, m)
+		}
+	}
+	which := func(all []metadata.MirrorStatus) string {
+		if len(all) > 1 {
+			return fmt.Sprintf("link %s: the mirror %s, like %d more,", l.Name, all[0].Name, len(all)-1)
+		}
+		return fmt.Sprintf("link %s: the mirror %s", l.Name, all[0].Name)
+	}
+	if len(failed) > 0 {
+		j.bad(remedy{advice: "Its records stay readable. Delete the topic to copy it anew, or keep it with chronik link promote --force."}, "%s has failed: %s", which(failed), failed[0].Failure)
+	}
+	if len(late) > 0 {
+		j.bad(remedy{advice: cmp.Or(late[0].Waits, "A first copy takes its time. Otherwise check the network and the link's rate.")}, "%s lags by %v", which(late), LagTime(late[0].Progress))
+	}
+	if len(missed) > 0 {
+		j.note(remedy{}, "%s has missed %d offsets, which the source deleted before they were copied", which(missed), missed[0].Missed)
+	}
+}

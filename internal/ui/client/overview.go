@@ -1,0 +1,520 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// Remove removes a stopped node from the cluster for good.
+func (s *Cluster) Remove(ctx context.Context, id int32) error {
+	req := kmsg.NewPtrUnregisterBrokerRequest()
+	req.BrokerID = id
+	resp, err := req.RequestWith(ctx, s.Client)
+	if err != nil {
+		return err
+	}
+	return Answer(resp.ErrorCode, resp.ErrorMessage)
+}
+
+// A removed node keeps its vote for a moment. DescribeQuorum then lists it as removedNode.
+const (
+	removedNode  = -1
+	removedVoter = "a removed node still has a vote on the cluster's metadata"
+)
+
+// Overview is the state of a cluster, as its nodes describe it by Kafka's protocol.
+type Overview struct {
+	cluster string
+	nodes   []*Node                      // by id
+	topics  []kmsg.MetadataResponseTopic // by name, with their partitions in order
+	// quorum has the nodes that vote on the metadata, nil if that is unknown. lagging are those of
+	// them that lack records.
+	quorum, lagging []int32
+	unlisted        bool                            // a node that follows the metadata is not in nodes
+	headless        bool                            // the metadata has no leader
+	undecided       map[int32]string                // metadata changes that may still take place, by node (listUndecided)
+	bytes           map[record.TopicPartition]int64 // the size of a partition's largest replica
+	Moving          []Move
+	changing        map[record.TopicPartition][]int32 // the nodes that get a replica
+	// held has the replicas on the disk of each node, also those of topics that are hidden.
+	held map[int32][]kmsg.DescribeLogDirsResponseDirTopic
+	// reportsDamage has the nodes that mark damaged replicas in held. Earlier releases do not.
+	reportsDamage []int32
+	troubles      troubles
+	// silent has the nodes that are up and have failed to describe their disks.
+	silent []int32
+	// noConfigs has the nodes that are up and have failed to describe their configs.
+	noConfigs []int32
+	agreement agreement
+	claims    claims
+	bucket    *Bucket // nil if there is none, or it is unknown
+	links     []Link
+	// Partial says that the cluster has topics that the user may not describe.
+	Partial bool
+	Paused  bool // partitions do not move by themselves
+}
+
+// Node is a node of the cluster.
+type Node struct {
+	ID       int32  `json:"node"`
+	Up       bool   `json:"up"`
+	Address  string `json:"address"`
+	Rack     string `json:"rack"`
+	Version  string `json:"version"`
+	Votes    bool   `json:"votes"`
+	Leads    int    `json:"leads"`
+	Replicas int    `json:"replicas"`
+	Draining bool   `json:"draining"`
+	// DiskSize and DiskFree are in bytes, 0 if unknown.
+	DiskSize int64  `json:"disk_size_bytes"`
+	DiskFree int64  `json:"disk_free_bytes"`
+	dir      string // its data directory, empty if unknown
+}
+
+// State is up, down, draining or empty. An empty node can be stopped and removed.
+func (n *Node) State() string {
+	switch {
+	case !n.Up:
+		return "down"
+	case n.Draining && n.Replicas == 0:
+		return "empty"
+	case n.Draining:
+		return "draining"
+	}
+	return "up"
+}
+
+// Disk says how full the disk is.
+func (n *Node) Disk() string {
+	if n.DiskSize <= 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%d%% of %s", (n.DiskSize-n.DiskFree)*100/n.DiskSize, Size(n.DiskSize))
+}
+
+// Topics returns how many topics and partitions there are beside internal ones.
+func (o *Overview) Topics() (topics, partitions int) {
+	for i := range o.topics {
+		if !o.topics[i].IsInternal {
+			topics, partitions = topics+1, partitions+len(o.topics[i].Partitions)
+		}
+	}
+	return topics, partitions
+}
+
+func (o *Overview) node(id int32) *Node {
+	if i := slices.IndexFunc(o.nodes, func(n *Node) bool { return n.ID == id }); i >= 0 {
+		return o.nodes[i]
+	}
+	return nil
+}
+
+// Overview asks the cluster for its state. It leaves out missing answers of nodes, and facts that
+// the user may not see.
+func (s *Cluster) Overview(ctx context.Context) (*Overview, error) {
+	o := &Overview{bytes: map[record.TopicPartition]int64{}}
+	if err := s.ListNodes(ctx, o); err != nil {
+		return nil, err
+	}
+	// A replica that is being added is not in sync. So the moves are listed before the topics and
+	// after them: one of the lists has each that counts.
+	before, err := s.Moving(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	// Not by kadm, whose maps cost seven times as much with 10,000 topics.
+	all, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, s.Client)
+	if err != nil {
+		return nil, err
+	}
+	if o.Moving, err = s.Moving(ctx, nil); err != nil {
+		return nil, err
+	}
+	o.changing = map[record.TopicPartition][]int32{}
+	for _, m := range append(before, o.Moving...) {
+		of := record.TopicPartition{Topic: m.Topic, Partition: m.Partition}
+		o.changing[of] = append(o.changing[of], m.Adding...)
+	}
+	o.topics = slices.DeleteFunc(all.Topics, func(t kmsg.MetadataResponseTopic) bool { return t.Topic == nil })
+	slices.SortFunc(o.topics, func(a, b kmsg.MetadataResponseTopic) int { return strings.Compare(*a.Topic, *b.Topic) })
+	for i := range o.topics {
+		parts := o.topics[i].Partitions
+		slices.SortFunc(parts, func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) })
+		for j := range parts {
+			if n := o.node(parts[j].Leader); n != nil {
+				n.Leads++
+			}
+			for _, id := range parts[j].Replicas {
+				if n := o.node(id); n != nil {
+					n.Replicas++
+				}
+			}
+		}
+	}
+	if err := s.listVoters(ctx, o); err != nil {
+		return nil, err
+	}
+	s.listDisks(ctx, o)
+	o.countAbandoned()
+	s.listNodeConfigs(ctx, o)
+	o.agreement.findGaps(ctx, s.Client)
+	o.bucket, _ = s.DescribeBucket(ctx)
+	o.links, _ = s.DescribeLinks(ctx, "")
+	if err := o.findHidden(ctx, s.Client); err != nil {
+		return nil, err
+	}
+	return o, nil
+}
+
+// ErrPartial refuses a verdict that depends on all topics.
+var ErrPartial = errors.New("the answer depends on topics that you may not describe. " +
+	"An administrator can allow that: chronik acl allow USER describe --topic '*'")
+
+// topic returns a topic that the user may describe, nil if there is none of that name.
+func (o *Overview) topic(name string) *kmsg.MetadataResponseTopic {
+	i, ok := slices.BinarySearchFunc(o.topics, name, func(t kmsg.MetadataResponseTopic, name string) int {
+		return strings.Compare(*t.Topic, name)
+	})
+	if !ok {
+		return nil
+	}
+	return &o.topics[i]
+}
+
+// countAbandoned counts the replicas that only an earlier target of a move has named. Only the
+// disks show them, and their partitions may need them until the move ends. A cancelled move is not
+// listed, but it waits only for a replica that is not in sync.
+func (o *Overview) countAbandoned() {
+	for _, n := range o.nodes {
+		for _, held := range o.held[n.ID] {
+			t := o.topic(held.Topic)
+			for _, h := range held.Partitions {
+				if t == nil || h.Partition < 0 || int(h.Partition) >= len(t.Partitions) {
+					continue
+				}
+				p := &t.Partitions[h.Partition]
+				_, moves := o.changing[record.TopicPartition{Topic: held.Topic, Partition: h.Partition}]
+				if !slices.Contains(p.Replicas, n.ID) && (moves || len(o.missing(t, p)) > 0) {
+					n.Replicas++
+				}
+			}
+		}
+	}
+}
+
+// Holds says whether a node has replicas.
+func (o *Overview) Holds(node int32) bool {
+	n := o.node(node)
+	return n != nil && n.Replicas > 0
+}
+
+// ErrOneAddress refuses a verdict that depends on where the replicas are.
+var ErrOneAddress = errors.New("this address shows the cluster as one node (one-address mode), " +
+	"so the other nodes and their replicas are not judged: use the console, or a listener without that mode")
+
+// OneAddress says whether several nodes are shown as one. A single node always leads its metadata.
+func (o *Overview) OneAddress() bool { return len(o.nodes) == 1 && (o.unlisted || o.headless) }
+
+// findHidden finds out whether the disks hold topics that the user may not describe, and counts
+// their replicas. A topic that the list lacks may also have been created or deleted meanwhile.
+func (o *Overview) findHidden(ctx context.Context, cl *kgo.Client) error {
+	replicas, unlisted := map[int32]int{}, map[string]int32{}
+	for id, topics := range o.held {
+		for _, t := range topics {
+			if o.topic(t.Topic) == nil {
+				replicas[id] += len(t.Partitions)
+				unlisted[t.Topic] = id
+			}
+		}
+	}
+	for name, holder := range unlisted { // one at a time, because the node logs each refusal
+		req := kmsg.NewPtrMetadataRequest()
+		req.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
+		resp, err := req.RequestWith(ctx, cl.Broker(int(holder))) // the client would remember a refusal
+		if err != nil {
+			return err
+		}
+		if len(resp.Topics) == 1 && resp.Topics[0].ErrorCode == kerr.TopicAuthorizationFailed.Code {
+			o.Partial = true
+			for _, n := range o.nodes {
+				n.Replicas += replicas[n.ID]
+			}
+			break
+		}
+	}
+	return nil
+}
+
+// Nodes lists the nodes with their addresses, and nothing else of them.
+func (s *Cluster) Nodes(ctx context.Context) ([]*Node, error) {
+	o := &Overview{}
+	err := s.ListNodes(ctx, o)
+	return o.nodes, err
+}
+
+func (s *Cluster) ListNodes(ctx context.Context, o *Overview) error {
+	resp, err := describeCluster().RequestWith(ctx, s.Client)
+	if err == nil {
+		err = Answer(resp.ErrorCode, resp.ErrorMessage)
+	}
+	if err != nil {
+		return err
+	}
+	o.cluster = resp.ClusterID
+	o.agreement.addGaps(resp)
+	for _, b := range resp.Brokers {
+		host := b.Host
+		if _, at, ok := strings.Cut(host, "@"); ok { // the console's connections see nodes as ID@HOST
+			host = at
+		}
+		n := &Node{ID: b.NodeID, Up: !b.IsFenced, Address: net.JoinHostPort(host, fmt.Sprint(b.Port))}
+		if b.Rack != nil {
+			n.Rack = *b.Rack
+		}
+		o.nodes = append(o.nodes, n)
+	}
+	slices.SortFunc(o.nodes, func(a, b *Node) int { return cmp.Compare(a.ID, b.ID) })
+	return nil
+}
+
+func (s *Cluster) listVoters(ctx context.Context, o *Overview) error {
+	req := kmsg.NewPtrDescribeQuorumRequest()
+	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}}}}
+	req.UnknownTags.Set(metadata.ClaimsTag, nil)
+	req.UnknownTags.Set(metadata.UndecidedTag, nil)
+	resp, err := req.RequestWith(ctx, s.Client)
+	if err == nil {
+		o.claims = claimsIn(resp)
+		err = Answer(resp.ErrorCode, resp.ErrorMessage)
+	}
+	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		return nil
+	}
+	if errors.Is(err, kerr.NotLeaderForPartition) {
+		s.listUndecided(ctx, o, req)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if err := Answer(p.ErrorCode, p.ErrorMessage); err != nil {
+				return fmt.Errorf("the cluster's metadata has no leader: %w", err)
+			}
+			for _, v := range slices.Concat(p.CurrentVoters, p.Observers) {
+				// A removed node stays a member for a moment, without a directory.
+				registered := v.ReplicaDirectoryID != [16]byte{}
+				o.unlisted = o.unlisted || registered && o.node(v.ReplicaID) == nil
+			}
+			for _, v := range p.CurrentVoters {
+				o.quorum = append(o.quorum, v.ReplicaID)
+				if n := o.node(v.ReplicaID); n != nil {
+					n.Votes = true
+				}
+				if v.LogEndOffset+quorumLag < p.HighWatermark {
+					o.lagging = append(o.lagging, v.ReplicaID)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// listUndecided asks each node for the metadata changes in its log that it does not know to be
+// committed. It is used while the metadata has no leader.
+func (s *Cluster) listUndecided(ctx context.Context, o *Overview, req *kmsg.DescribeQuorumRequest) {
+	o.headless, o.undecided = true, map[int32]string{}
+	for _, n := range o.nodes {
+		if !n.Up {
+			continue
+		}
+		resp, err := req.RequestWith(ctx, s.Client.Broker(int(n.ID)))
+		if err == nil {
+			o.undecided[n.ID] = undecidedOf(resp)
+		}
+	}
+}
+
+// undecidedOf lists the undecided changes in an answer, for people.
+func undecidedOf(resp *kmsg.DescribeQuorumResponse) string {
+	if changes, err := readTagged[[]string](&resp.UnknownTags, metadata.UndecidedTag, errUntagged); err == nil {
+		return strings.Join(*changes, ", ")
+	}
+	return undecidedIn(*cmp.Or(resp.ErrorMessage, new(string)))
+}
+
+// quorumLag is how many entries of the metadata a voter may lack: some are always on their way.
+const quorumLag = 10
+
+func (s *Cluster) listDisks(ctx context.Context, o *Overview) {
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	req.UnknownTags.Set(metadata.DamagedTag, nil)
+	req.UnknownTags.Set(metadata.TroublesTag, nil)
+	o.addDisks(s.Client.RequestSharded(ctx, req))
+}
+
+// addDisks takes the nodes' answers to DescribeLogDirs.
+func (o *Overview) addDisks(shards []kgo.ResponseShard) {
+	o.held = map[int32][]kmsg.DescribeLogDirsResponseDirTopic{}
+	for _, shard := range shards {
+		resp, ok := shard.Resp.(*kmsg.DescribeLogDirsResponse)
+		n := o.node(shard.Meta.NodeID)
+		if n == nil {
+			continue
+		}
+		// A node of an earlier release refuses the request if another node has passed it on.
+		if shard.Err != nil || !ok || resp.ErrorCode != 0 && resp.ErrorCode != kerr.UnsupportedVersion.Code {
+			if n.Up {
+				o.silent = append(o.silent, n.ID)
+			}
+			continue
+		}
+		if hasDamagedTag(&resp.UnknownTags) {
+			o.reportsDamage = append(o.reportsDamage, n.ID)
+		}
+		o.troubles.add(n.ID, resp)
+		for _, d := range resp.Dirs {
+			n.dir = d.Dir
+			n.DiskSize, n.DiskFree = n.DiskSize+max(0, d.TotalBytes), n.DiskFree+max(0, d.UsableBytes)
+			o.held[n.ID] = append(o.held[n.ID], d.Topics...)
+			for _, t := range d.Topics {
+				for _, p := range t.Partitions {
+					key := record.TopicPartition{Topic: t.Topic, Partition: p.Partition}
+					o.bytes[key] = max(o.bytes[key], p.Size)
+				}
+			}
+		}
+	}
+	slices.Sort(o.silent)
+}
+
+// Silent says whether a node is up and has failed to describe its disk. The disk may hold topics
+// that the user may not describe.
+func (o *Overview) Silent(node int32) bool { return slices.Contains(o.silent, node) }
+
+// FullDisks returns an error that names the nodes whose disks are full, nil if there are none. It
+// takes a few seconds at most.
+func (s *Cluster) FullDisks(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	o := &Overview{bytes: map[record.TopicPartition]int64{}}
+	if err := s.ListNodes(ctx, o); err != nil {
+		return nil
+	}
+	s.listDisks(ctx, o)
+	var full []string
+	for _, n := range o.nodes {
+		if what := n.full(); what != "" {
+			full = append(full, what)
+		}
+	}
+	if len(full) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s. %s", strings.Join(full, "; "), freeSpace)
+}
+
+func PartitionName(topic string, partition int32) string {
+	return fmt.Sprintf("%s-%d", topic, partition)
+}
+
+// listNodeConfigs reads facts about the nodes from their configs.
+func (s *Cluster) listNodeConfigs(ctx context.Context, o *Overview) {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	for _, n := range o.nodes {
+		if n.Up {
+			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(n.ID),
+				ConfigNames: append([]string{config.Drain, config.PartitionBalance, config.NodeVersion, config.AuthorizerClass,
+					config.PartitionAbsence, config.LeaderThrottledRate, config.FollowerThrottledRate}, compared...)})
+		}
+	}
+	o.addNodeConfigs(s.Client.RequestSharded(ctx, req))
+}
+
+// addNodeConfigs takes the nodes' answers to DescribeConfigs.
+func (o *Overview) addNodeConfigs(shards []kgo.ResponseShard) {
+	answered := map[string]bool{}
+	for _, shard := range shards {
+		resp, ok := shard.Resp.(*kmsg.DescribeConfigsResponse)
+		if shard.Err != nil || !ok {
+			continue
+		}
+		for _, r := range resp.Resources {
+			answered[r.ResourceName] = !kerr.IsRetriable(kerr.ErrorForCode(r.ErrorCode))
+			if id, err := strconv.ParseInt(r.ResourceName, 10, 32); err == nil {
+				o.agreement.addConfigs(int32(id), r.Configs)
+			}
+			for _, c := range r.Configs {
+				if c.Value == nil {
+					continue
+				}
+				for _, n := range o.nodes {
+					if fmt.Sprint(n.ID) != r.ResourceName {
+						continue
+					}
+					switch c.Name {
+					case config.Drain:
+						n.Draining = strings.EqualFold(*c.Value, "true")
+					case config.NodeVersion:
+						n.Version = *c.Value
+					case config.PartitionBalance:
+						o.Paused = o.Paused || strings.EqualFold(*c.Value, "false")
+					}
+				}
+			}
+		}
+	}
+	for _, n := range o.nodes {
+		if n.Up && !answered[fmt.Sprint(n.ID)] {
+			o.noConfigs = append(o.noConfigs, n.ID)
+		}
+	}
+}
+
+// Configure changes a config of a broker, or of all brokers if name is empty. A nil value takes it
+// back.
+func (s *Cluster) Configure(ctx context.Context, broker, name string, value *string) error {
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
+	c.Name, c.Value, c.Op = name, value, kmsg.IncrementalAlterConfigOpSet
+	if value == nil {
+		c.Op = kmsg.IncrementalAlterConfigOpDelete
+	}
+	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: broker, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{c}}}
+	if len(s.Client.DiscoveredBrokers()) == 0 { // this is the client's first request
+		if _, err := s.Admin.BrokerMetadata(ctx); err != nil {
+			return err
+		}
+	}
+	// Any node takes the request. The client would send it to the broker that it is about, which
+	// may be down.
+	for _, b := range s.Client.DiscoveredBrokers() {
+		resp, err := req.RequestWith(ctx, b)
+		if err != nil {
+			continue
+		}
+		for _, r := range resp.Resources {
+			if err := Answer(r.ErrorCode, r.ErrorMessage); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return errors.New("no node of the cluster takes the request")
+}

@@ -1,0 +1,161 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// QuotaKind is something that a quota bounds, by the name that people type and by Kafka's.
+type QuotaKind struct{ Name, Key, Unit string }
+
+// ConnectionQuota is the kind of quotas for addresses. The others are for users and client ids.
+const ConnectionQuota = "connection_creation_rate"
+
+// QuotaKinds has all kinds of quotas.
+var QuotaKinds = []QuotaKind{
+	{"produce", "producer_byte_rate", "bytes a second"},
+	{"fetch", "consumer_byte_rate", "bytes a second"},
+	{"requests", "request_percentage", "percent of a processor's time"},
+	{"changes", "controller_mutation_rate", "partitions a second that are created or deleted"},
+	{"connections", ConnectionQuota, "new connections a second"},
+}
+
+// bytes says whether the quota is a number of bytes.
+func (k QuotaKind) bytes() bool { return strings.HasSuffix(k.Key, "_byte_rate") }
+
+// Format writes a value as people type it.
+func (k QuotaKind) Format(v float64) string {
+	if k.bytes() {
+		return config.FormatBytes(int64(v))
+	}
+	return strconv.FormatFloat(v, 'f', -1, 64)
+}
+
+// quotaTypes are the types of entities by the names that people type, with Kafka's.
+var quotaTypes = []struct{ name, key string }{{"user", "user"}, {"client", "client-id"}, {"ip", "ip"}}
+
+// Entity identifies the clients of a quota: names by Kafka's types. A name that is null stands for
+// all clients without a quota of their own.
+type Entity map[string]*string
+
+// String writes the entity as people type it, for example user:ann,client:*.
+func (e Entity) String() string {
+	var who []string
+	for _, t := range quotaTypes {
+		if name, ok := e[t.key]; ok && name == nil {
+			who = append(who, t.name+":*")
+		} else if ok {
+			who = append(who, t.name+":"+*name)
+		}
+	}
+	return strings.Join(who, ",")
+}
+
+// ParseEntity reads the form that String writes.
+func ParseEntity(s string) (Entity, error) {
+	e := Entity{}
+	for _, part := range strings.Split(s, ",") {
+		kind, name, ok := strings.Cut(part, ":")
+		i := slices.IndexFunc(quotaTypes, func(t struct{ name, key string }) bool { return t.name == kind })
+		if !ok || name == "" || i < 0 {
+			return nil, fmt.Errorf("%q does not say whose quota it is: write user:NAME, client:ID, user:NAME,client:ID or ip:ADDRESS, with * for all others", part)
+		}
+		key := quotaTypes[i].key
+		if _, twice := e[key]; twice {
+			return nil, fmt.Errorf("%q has two names after %s:, and a quota is for one", s, kind)
+		}
+		if e[key] = nil; name != "*" {
+			e[key] = &name
+		}
+	}
+	return e, nil
+}
+
+// Quota has the limits of an entity on each node, by Kafka's names of the kinds.
+type Quota struct {
+	Who    Entity             `json:"entity"`
+	Limits map[string]float64 `json:"quotas"`
+}
+
+// Quotas lists all quotas, or those of one entity if who is not empty.
+func (s *Cluster) Quotas(ctx context.Context, who Entity) ([]Quota, error) {
+	req := kmsg.NewPtrDescribeClientQuotasRequest()
+	req.Strict = len(who) > 0
+	for kind, name := range who {
+		c := kmsg.DescribeClientQuotasRequestComponent{EntityType: kind, Match: name}
+		if name == nil {
+			c.MatchType = 1 // everyone without a quota of their own
+		}
+		req.Components = append(req.Components, c)
+	}
+	resp, err := req.RequestWith(ctx, s.Client)
+	if err == nil {
+		err = Answer(resp.ErrorCode, resp.ErrorMessage)
+	}
+	if err != nil {
+		return nil, err
+	}
+	rows := []Quota{}
+	for _, e := range resp.Entries {
+		row := Quota{Entity{}, map[string]float64{}}
+		for _, p := range e.Entity {
+			row.Who[p.Type] = p.Name
+		}
+		for _, v := range e.Values {
+			row.Limits[v.Key] = v.Value
+		}
+		rows = append(rows, row)
+	}
+	return rows, nil
+}
+
+// ParseQuota reads a value of a kind as people type it.
+func (s *Cluster) ParseQuota(k QuotaKind, text string) (float64, error) {
+	if !k.bytes() {
+		v, err := strconv.ParseFloat(strings.TrimSuffix(text, "%"), 64)
+		if err != nil {
+			err = fmt.Errorf("%s: %q is not a number", k.Name, text)
+		}
+		return v, err
+	}
+	text = strings.TrimSuffix(strings.TrimSpace(text), "/s")
+	s.Note(config.SayBytes(text))
+	n, err := config.ParseBytes(text)
+	return float64(n), err
+}
+
+// SetQuotas changes quotas of an entity by Kafka's names of their kinds. A nil value removes one.
+// All are changed or none.
+func (s *Cluster) SetQuotas(ctx context.Context, who Entity, values map[string]*float64) error {
+	entry := kmsg.AlterClientQuotasRequestEntry{}
+	for _, kind := range slices.Sorted(maps.Keys(who)) {
+		entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: kind, Name: who[kind]})
+	}
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		op := kmsg.AlterClientQuotasRequestEntryOp{Key: key, Remove: values[key] == nil}
+		if !op.Remove {
+			op.Value = *values[key]
+		}
+		entry.Ops = append(entry.Ops, op)
+	}
+	req := kmsg.NewPtrAlterClientQuotasRequest()
+	req.Entries = append(req.Entries, entry)
+	resp, err := req.RequestWith(ctx, s.Client)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for _, e := range resp.Entries {
+		errs = append(errs, Answer(e.ErrorCode, e.ErrorMessage))
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,129 @@
+package client
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// Record is a record for programs, and for chronik produce --input json, which writes it again as
+// it was. Bytes that are not UTF-8 are given in base64, and their text is null.
+type Record struct {
+	Topic     string   `json:"topic"`
+	Partition int32    `json:"partition"`
+	Offset    int64    `json:"offset"`
+	Timestamp Stamp    `json:"timestamp"`
+	Key       *string  `json:"key"`
+	KeyBytes  []byte   `json:"key_base64,omitempty"`
+	Value     *string  `json:"value"`
+	Bytes     []byte   `json:"value_base64,omitempty"`
+	Headers   []Header `json:"headers,omitempty"`
+}
+
+type Header struct {
+	Name      string  `json:"name"`
+	NameBytes []byte  `json:"name_base64,omitempty"`
+	Value     *string `json:"value"`
+	Bytes     []byte  `json:"value_base64,omitempty"`
+}
+
+func NewRecord(r *kgo.Record) Record {
+	j := Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: Stamp{r.Timestamp.UTC()}}
+	j.Key, j.KeyBytes = textOf(r.Key)
+	j.Value, j.Bytes = textOf(r.Value)
+	for _, h := range r.Headers {
+		hj := Header{Name: h.Key}
+		if !utf8.ValidString(h.Key) {
+			hj.Name, hj.NameBytes = strings.ToValidUTF8(h.Key, "\ufffd"), []byte(h.Key)
+		}
+		hj.Value, hj.Bytes = textOf(h.Value)
+		j.Headers = append(j.Headers, hj)
+	}
+	return j
+}
+
+func textOf(b []byte) (*string, []byte) {
+	switch {
+	case b == nil:
+		return nil, nil
+	case utf8.Valid(b):
+		s := string(b)
+		return &s, nil
+	}
+	return nil, b
+}
+
+// Stamp is the time of a record: in RFC 3339, or in milliseconds since 1970 if its year has no four
+// digits.
+type Stamp struct{ time.Time }
+
+// MarshalJSON implements json.Marshaler.
+func (s Stamp) MarshalJSON() ([]byte, error) {
+	if y := s.Year(); y < 0 || y > 9999 {
+		return json.Marshal(s.UnixMilli())
+	}
+	return s.Time.MarshalJSON()
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (s *Stamp) UnmarshalJSON(b []byte) error {
+	var milli int64
+	if json.Unmarshal(b, &milli) == nil && string(b) != "null" {
+		s.Time = time.UnixMilli(milli)
+		return nil
+	}
+	if err := s.Time.UnmarshalJSON(b); err != nil {
+		return fmt.Errorf("timestamp %s is neither RFC 3339 nor a number of milliseconds", b)
+	}
+	return nil
+}
+
+// RecordInput is a recordJSON that is read. All fields but the value are optional.
+type RecordInput struct {
+	Record
+	Value given `json:"value"`
+}
+
+// given is a text that is null or missing.
+type given struct {
+	there bool
+	text  *string
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (g *given) UnmarshalJSON(b []byte) error {
+	g.there = true
+	if err := json.Unmarshal(b, &g.text); err != nil {
+		return errors.New("the value is not a string or null: to write JSON as a value, give each line as it is, without --input json")
+	}
+	return nil
+}
+
+// ToProduce returns the record to produce.
+func (in *RecordInput) ToProduce() (*kgo.Record, error) {
+	if !in.Value.there && in.Bytes == nil {
+		return nil, errors.New(`it has no value: write "value":null for a tombstone`)
+	}
+	r := &kgo.Record{Partition: in.Partition, Timestamp: in.Timestamp.Time, Key: original(in.Key, in.KeyBytes), Value: original(in.Value.text, in.Bytes)}
+	for _, h := range in.Headers {
+		name := h.Name
+		if h.NameBytes != nil {
+			name = string(h.NameBytes)
+		}
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: name, Value: original(h.Value, h.Bytes)})
+	}
+	return r, nil
+}
+
+// original is the reverse of text.
+func original(text *string, raw []byte) []byte {
+	if text != nil {
+		return []byte(*text)
+	}
+	return raw
+}

@@ -1,0 +1,70 @@
+package client
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+)
+
+// tagsWith returns one tagged field, or none for an empty text.
+func tagsWith(tag uint32, text string) (tags kmsg.Tags) {
+	if text != "" {
+		tags.Set(tag, []byte(text))
+	}
+	return tags
+}
+
+func TestUndecidedChangesComeFromTheFieldOrFromRelease4(t *testing.T) {
+	for _, c := range []struct{ field, message, want string }{
+		{`["a","b"]`, "other words", "a, b"},
+		{`null`, "no leader; undecided changes: a", ""},
+		{"", "no leader; undecided changes: a, b", "a, b"},
+		{"", "no leader", ""},
+	} {
+		resp := &kmsg.DescribeQuorumResponse{ErrorMessage: &c.message, UnknownTags: tagsWith(metadata.UndecidedTag, c.field)}
+		if got := undecidedOf(resp); got != c.want {
+			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}
+
+func TestSuperOnlyComesFromTheFieldOrFromRelease4(t *testing.T) {
+	for _, c := range []struct {
+		field, message string
+		want           bool
+	}{
+		{"true", "other words", true},
+		{"false", "Only a super user may", false},
+		{"", "Only a super user may", true},
+		{"", "Only super users, and users with an ACL", false},
+	} {
+		err := changeAnswer(kerr.ClusterAuthorizationFailed.Code, &c.message, new(tagsWith(auth.SuperOnlyTag, c.field)))
+		if errors.As(err, new(SuperOnly)) != c.want || !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+			t.Errorf("%+v: %#v", c, err)
+		}
+	}
+}
+
+func TestObstaclesComeFromTheFieldOrFromRelease4(t *testing.T) {
+	const ofA, ofB = "the promotion of a waits: x", "the promotion of b waits: y"
+	for _, c := range []struct {
+		notes     []string
+		obstacles []metadata.Obstacle
+		want      []string
+	}{
+		{[]string{"b is late", "general"}, []metadata.Obstacle{{Topic: "b", Note: "b is late"}, {Topic: "a", Note: "cut off"}}, []string{"general", "cut off"}},
+		{[]string{ofA, ofB, "general"}, nil, []string{"general", ofA}},
+	} {
+		var l Link
+		l.Notes, l.Obstacles = c.notes, c.obstacles
+		if got := l.PromotionNotes([]string{"a"}); !slices.Equal(got, c.want) {
+			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}

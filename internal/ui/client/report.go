@@ -1,0 +1,292 @@
+package client
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/chronik-go/chronik/internal/cluster/placement"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// Finding is a fact that an operator should know, with its remedy.
+type Finding struct {
+	// Bad findings are faults. The others are advice.
+	Bad  bool   `json:"fault"`
+	What string `json:"what"`
+	// Do is the advice, with the command that carries it out.
+	Do string `json:"do,omitempty"`
+	// Advice is Do without the command, and Action is that command. Both may be empty.
+	Advice string `json:"-"`
+	Action Action `json:"-"`
+	// Step is the next thing to do or to look at, and Of is its node or topic. Both may be empty.
+	Step Step   `json:"-"`
+	Of   string `json:"-"`
+}
+
+// Step is a response to a finding for which the console has a page.
+type Step string
+
+// The values of Step.
+const (
+	RemoveNode     Step = "remove node"
+	ResumeMoves    Step = "resume"
+	AddReplicas    Step = "replicas"
+	LowerRetention Step = "retention"
+	ShowPartitions Step = "partitions"
+	ShowNodes      Step = "nodes"
+	ShowMoves      Step = "moves"
+)
+
+// Action is a subcommand of chronik with its arguments. Further commands may follow "&&" or "|".
+type Action []string
+
+// String returns the action as a command for a terminal.
+func (a Action) String() string {
+	if len(a) == 0 {
+		return ""
+	}
+	return "chronik " + strings.Join(a, " ")
+}
+
+// then adds a subcommand that runs if the action succeeds.
+func (a Action) then(next ...string) Action {
+	if len(a) == 0 {
+		return next
+	}
+	return slices.Concat(a, Action{"&&", "chronik"}, next)
+}
+
+// WithFlags returns the finding with flags added to each command of its action.
+func (f Finding) WithFlags(flags []string) Finding {
+	if len(f.Action) == 0 {
+		return f
+	}
+	var with Action
+	for _, word := range f.Action {
+		if word == "&&" || word == "|" {
+			with = append(with, flags...)
+		}
+		with = append(with, word)
+	}
+	f.Action = append(with, flags...)
+	f.Do = strings.TrimSpace(f.Advice + " " + f.Action.String())
+	return f
+}
+
+// judge collects findings.
+type judge struct{ found []Finding }
+
+// bad adds a fault, and note a remark.
+func (j *judge) bad(do remedy, what string, args ...any) { j.add(true, do, fmt.Sprintf(what, args...)) }
+func (j *judge) note(do remedy, what string, args ...any) {
+	j.add(false, do, fmt.Sprintf(what, args...))
+}
+
+func (j *judge) add(bad bool, do remedy, what string) {
+	text := strings.TrimSpace(do.advice + " " + do.action.String())
+	j.found = append(j.found, Finding{Bad: bad, What: what, Do: text, Advice: do.advice, Action: do.action, Step: do.step, Of: do.of})
+}
+
+// remedy is an action or an advice that solves the problem of a finding.
+type remedy struct {
+	advice string
+	action Action
+	step   Step
+	of     string
+}
+
+// forPartitions returns an advice that leads to the topic of the first of some partitions.
+func forPartitions(advice string, partitions Named) remedy {
+	topic := partitions[0][:strings.LastIndexByte(partitions[0], '-')]
+	return remedy{advice: advice, step: ShowPartitions, of: topic}
+}
+
+// forDisk returns an advice that leads to the retention of the largest topic on a node's disk.
+func (o *Overview) forDisk(advice string, node int32) remedy {
+	if topic := o.largest(node); topic != "" {
+		return remedy{advice: advice + " The largest topic there is " + topic + ".", step: LowerRetention, of: topic}
+	}
+	return remedy{advice: advice, step: ShowNodes}
+}
+
+// Report is the answer of chronik cluster status.
+type Report struct {
+	Cluster         string    `json:"cluster"`
+	Healthy         bool      `json:"healthy"`
+	Nodes           []*Node   `json:"nodes"`
+	Partitions      int       `json:"partitions"`
+	Leaderless      int       `json:"leaderless"`
+	UnderReplicated int       `json:"under_replicated"`
+	Moving          int       `json:"moving"`
+	Findings        []Finding `json:"findings"`
+	Bucket          *Bucket   `json:"bucket,omitempty"`
+	Links           []Link    `json:"links,omitempty"`
+}
+
+// Named collects the names of partitions, of which a line shows a few.
+type Named []string
+
+func (n Named) String() string {
+	if len(n) > 3 {
+		return fmt.Sprintf("%s and %d more", strings.Join(n[:3], ", "), len(n)-3)
+	}
+	return strings.Join(n, ", ")
+}
+
+// usersFirst moves the partitions of internal topics to the end, so that a line names those that
+// people know.
+func (n Named) usersFirst() {
+	internal := func(name string) int { return strings.Count(name[:min(len(name), 2)], "__") }
+	slices.SortStableFunc(n, func(a, b string) int { return internal(a) - internal(b) })
+}
+
+// counted returns the number of names, and the words that follow for one or for several.
+func (n Named) counted(one, several string) string {
+	if len(n) == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprintf("%d %s", len(n), several)
+}
+
+// nearlyFull is from where on a full disk is a fault, in percent. Before that partitions move away,
+// if there is a place for them.
+const nearlyFull = 90
+
+// freeSpace is the advice for a full disk.
+const freeSpace = "Lower the retention of topics (chronik topic alter TOPIC --set retention.bytes=64MiB --set segment.bytes=16MiB --execute leaves 64 MiB in each partition), delete topics, or enlarge the disk. Never delete files by hand."
+
+// Report judges the state of the cluster.
+func (o *Overview) Report() *Report {
+	r := &Report{Cluster: o.cluster, Nodes: o.nodes, Moving: len(o.Moving), Findings: []Finding{}}
+	j := &judge{found: r.Findings}
+	c, up := o.census(-1), len(o.ids(true))
+	r.Partitions, r.Leaderless, r.UnderReplicated = c.partitions, c.withoutLeader(), len(c.lacking.names)
+	for _, n := range o.nodes {
+		if n.Up {
+			o.judgeTroubles(j, n)
+		} else if claim, waits := o.Claim(n.ID); waits {
+			judgeClaim(j, claim)
+		} else {
+			o.judgeDown(j, c, n)
+		}
+	}
+	o.judgeLeaderless(j, c)
+	c.judgeLacking(j)
+	if what := o.damage(); what != "" {
+		j.bad(remedy{advice: damageAdvice, step: ShowNodes}, "%s", what)
+	}
+	o.judgeDisks(j)
+	r.Bucket = o.bucket
+	r.Bucket.judge(j)
+	r.Links = o.links
+	for _, l := range r.Links {
+		l.judge(j)
+	}
+	o.judgeVersions(j)
+	o.judgeRacks(j)
+	o.agreement.judgeListeners(j)
+	o.agreement.judgeConfigs(j, o.nodes)
+	if n := len(o.quorum); n == 2 || n > 0 && n < min(3, up) {
+		advice := "Add nodes: the third one makes it three by itself."
+		if len(o.takers()) >= 3 {
+			advice = "More nodes get a vote within seconds."
+		}
+		j.note(remedy{advice: advice}, "%d nodes vote on the cluster's metadata, and nothing can be created or changed while one of them is down", n)
+	}
+	if o.headless {
+		o.judgeHeadless(j)
+	}
+	for _, n := range o.nodes {
+		if changes := o.undecided[n.ID]; changes != "" {
+			j.note(remedy{advice: "That is decided when the metadata has a leader again."}, "node %d has changes in its log that may still take place, although their clients were told of a timeout: %s", n.ID, changes)
+		}
+	}
+	if slices.Contains(o.quorum, removedNode) {
+		j.note(remedy{advice: "Wait before you stop another node:", action: Action{"cluster", "restart-ready", "--wait"}}, removedVoter)
+	}
+	if lagging := without(o.lagging, append(o.ids(false), removedNode)); len(lagging) > 0 {
+		j.bad(remedy{advice: "Look at the logs of these nodes."}, "nodes %s lag behind with the cluster's metadata", List(lagging))
+	}
+	o.judgeFew(j, c.few)
+	if o.Partial {
+		j.note(remedy{advice: "An administrator can allow that: chronik acl allow USER describe --topic '*'"}, "topics that you may not describe were not judged")
+	}
+	if o.OneAddress() {
+		j.note(remedy{}, "%v", ErrOneAddress)
+	}
+	if o.Paused {
+		j.note(remedy{action: Action{"cluster", "balance", "--resume"}, step: ResumeMoves}, "partitions do not move by themselves")
+	}
+	o.judgeMoves(j)
+	r.Findings = j.found
+	r.Healthy = !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Bad })
+	return r
+}
+
+// full returns a message if the node's disk is full, otherwise "". A node with a full disk refuses
+// records from producers.
+func (n *Node) full() string {
+	if n.DiskSize <= 0 || n.DiskFree >= config.DiskReserve {
+		return ""
+	}
+	return fmt.Sprintf("the disk of node %d is full (%s free), so the node takes no records from producers", n.ID, Size(n.DiskFree))
+}
+
+func (o *Overview) judgeDisks(j *judge) {
+	if len(o.silent) > 0 {
+		j.note(remedy{advice: "Look at the logs of these nodes.", step: ShowNodes}, "the disks of nodes %s were not judged: the nodes do not describe them", List(o.silent))
+	}
+	for _, n := range o.nodes {
+		if what := n.full(); what != "" {
+			j.bad(o.forDisk(freeSpace, n.ID), "%s", what)
+			continue
+		}
+		full := (&placement.Node{DiskSize: n.DiskSize, DiskFree: n.DiskFree}).Full()
+		if full < placement.FullMark {
+			continue
+		}
+		say := j.note
+		if full >= nearlyFull {
+			say = j.bad
+		}
+		advice := "Add nodes or disk space, or lower the retention of topics."
+		if len(o.nodes) > 1 && !o.Paused {
+			advice = "Partitions move away if a node without them has space. Otherwise add nodes or disk space, or lower the retention of topics."
+		}
+		say(o.forDisk(advice, n.ID), "the disk of node %d is %d%% full", n.ID, full)
+	}
+}
+
+// judgeRacks notices nodes without a rack beside others that have one: replicas are then spread
+// over racks that do not exist.
+func (o *Overview) judgeRacks(j *judge) {
+	var without []int32
+	for _, n := range o.nodes {
+		if n.Up && n.Rack == "" {
+			without = append(without, n.ID)
+		}
+	}
+	if len(without) > 0 && slices.ContainsFunc(o.nodes, func(n *Node) bool { return n.Rack != "" }) {
+		j.note(remedy{advice: "Start them with --rack, or all nodes without.", step: ShowNodes}, "nodes %s have no rack, and others do", List(without))
+	}
+}
+
+func (o *Overview) judgeVersions(j *judge) {
+	if len(o.noConfigs) > 0 {
+		j.note(remedy{advice: "Look at the logs of these nodes.", step: ShowNodes},
+			"the versions and configs of nodes %s were not judged: the nodes do not describe them", List(o.noConfigs))
+	}
+	var versions []string
+	for _, n := range o.nodes {
+		if n.Up && !slices.Contains(o.noConfigs, n.ID) && !slices.Contains(versions, n.Version) {
+			versions = append(versions, n.Version)
+		}
+	}
+	if len(versions) > 1 {
+		for i := range versions {
+			versions[i] = OrDash(versions[i])
+		}
+		j.note(remedy{advice: "Finish the upgrade: new features wait until all nodes run the same release.", step: ShowNodes}, "the nodes run different versions: %s", strings.Join(versions, ", "))
+	}
+}

@@ -1,0 +1,50 @@
+package client
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// queueLimits explains the bounds that keep records from a share group, by the names of share.Limit.
+var queueLimits = map[string]string{
+	"locks": "the workers hold as many jobs as " + config.ShareMaxLocks + " allows. If that lasts, let them answer sooner, or raise it",
+	"retries": "too many jobs wait for a retry, so only the oldest are delivered. " +
+		"Mend the cause of the failures, or lower " + config.ShareRedeliveryDelay,
+	"letters": "too many dead letters wait to be written, so only the oldest jobs are delivered. chronik cluster status says why they wait",
+	"memory": "the partition's memory for share groups is full, and this group has used up its part. " +
+		"Mend the groups that have many retries or dead letters, or delete those that are not used",
+	"sessions": "the node refuses workers, because it has too many share sessions. Stop idle workers, or raise " + config.ShareMaxSessions,
+	"groups":   "the partition takes no further share group. Delete those that are not used",
+}
+
+// limitOf returns the limit that a node has named for a partition, or "".
+func limitOf(tags *kmsg.Tags) (limit string) {
+	tags.Each(func(tag uint32, name []byte) {
+		if tag == metadata.QueueLimitTag {
+			limit = string(name)
+		}
+	})
+	return limit
+}
+
+// limitStatuses returns a status for each limit that a share group has reached.
+func limitStatuses(partitions []PartitionLag) (statuses []string) {
+	limited := map[string]Named{}
+	for _, p := range partitions {
+		if p.Limit != "" {
+			limited[p.Limit] = append(limited[p.Limit], PartitionName(p.Topic, p.Partition))
+		}
+	}
+	for _, limit := range slices.Sorted(maps.Keys(limited)) {
+		why := cmp.Or(queueLimits[limit], "a later release of this program explains it")
+		statuses = append(statuses, fmt.Sprintf("jobs of %s are held back by the limit on %s: %s.", limited[limit], limit, why))
+	}
+	return statuses
+}

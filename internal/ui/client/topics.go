@@ -1,0 +1,250 @@
+package client
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// kafkaID is a topic's id as Kafka's tools write it.
+func kafkaID(id kadm.TopicID) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
+
+// Topic is a topic in the list of topics.
+type Topic struct {
+	Name        string `json:"name"`
+	ID          string `json:"id"`
+	Partitions  int    `json:"partitions"`
+	Replication int    `json:"replication"`
+	Internal    bool   `json:"internal"`
+	Leaderless  int    `json:"leaderless"`
+}
+
+// Topics lists the topics that the user may see, by name. Internal topics are left out unless
+// internal is set.
+func (s *Cluster) Topics(ctx context.Context, internal bool) ([]Topic, error) {
+	// Not by kadm, whose maps cost seven times as much with 10,000 topics.
+	resp, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, s.Client)
+	if err != nil {
+		return nil, err
+	}
+	rows := []Topic{}
+	for i := range resp.Topics {
+		if t := &resp.Topics[i]; t.Topic != nil && (internal || !t.IsInternal) {
+			rows = append(rows, newTopic(t))
+		}
+	}
+	sortBy(rows, func(t Topic) string { return t.Name })
+	return rows, nil
+}
+
+func newTopic(t *kmsg.MetadataResponseTopic) Topic {
+	row := Topic{Name: *t.Topic, ID: kafkaID(t.TopicID), Partitions: len(t.Partitions), Internal: t.IsInternal}
+	for i := range t.Partitions {
+		p := &t.Partitions[i]
+		row.Replication = max(row.Replication, len(p.Replicas))
+		if p.Leader < 0 {
+			row.Leaderless++
+		}
+	}
+	return row
+}
+
+// Topic returns the topic that has a name now, not one that the client remembers.
+func (s *Cluster) Topic(ctx context.Context, name string) (Topic, error) {
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
+	resp, err := req.RequestWith(ctx, s.Client)
+	if err != nil {
+		return Topic{}, err
+	}
+	if len(resp.Topics) != 1 || resp.Topics[0].Topic == nil {
+		return Topic{}, fmt.Errorf("topic %s: %w", name, kerr.UnknownTopicOrPartition)
+	}
+	if err := kerr.ErrorForCode(resp.Topics[0].ErrorCode); err != nil && !errors.Is(err, kerr.LeaderNotAvailable) {
+		return Topic{}, fmt.Errorf("topic %s: %w", name, err)
+	}
+	return newTopic(&resp.Topics[0]), nil
+}
+
+func (t *Topic) id() (id [16]byte, err error) {
+	b, err := base64.RawURLEncoding.DecodeString(t.ID)
+	if err != nil || copy(id[:], b) != len(id) {
+		return id, fmt.Errorf("%q is no id of a topic", t.ID)
+	}
+	return id, nil
+}
+
+// DeleteTopic deletes a topic, unless it is gone. Another one of the same name stays.
+func (s *Cluster) DeleteTopic(ctx context.Context, t Topic) error {
+	id, err := t.id()
+	if err != nil {
+		return err
+	}
+	req := kmsg.NewPtrDeleteTopicsRequest()
+	req.Topics = []kmsg.DeleteTopicsRequestTopic{{TopicID: id}}
+	req.TimeoutMillis = int32(s.Timeout / time.Millisecond)
+	resp, err := req.RequestWith(ctx, s.Client)
+	if err != nil {
+		return err
+	}
+	for _, x := range resp.Topics {
+		if err := Answer(x.ErrorCode, x.ErrorMessage); err != nil {
+			return fmt.Errorf("topic %s: %w", t.Name, err)
+		}
+	}
+	return nil
+}
+
+// Totals are the numbers of records and bytes in a topic. Records counts offsets, so it is too high
+// if records were compacted away. -1: unknown.
+type Totals struct {
+	Records int64 `json:"records"`
+	Bytes   int64 `json:"bytes"`
+}
+
+// Totals returns the totals of some topics, as far as brokers answer.
+func (s *Cluster) Totals(ctx context.Context, names []string) map[string]Totals {
+	out := map[string]Totals{}
+	if len(names) == 0 {
+		return out
+	}
+	var v Survey
+	var sizes map[record.TopicPartition]int64
+	var all sync.WaitGroup
+	all.Go(func() { v, _ = s.survey(ctx, names...) })
+	all.Go(func() {
+		if topics, err := s.Admin.ListTopicsWithInternal(ctx, names...); err == nil {
+			sizes = s.sizes(ctx, topics)
+		}
+	})
+	all.Wait()
+	for _, name := range names {
+		t := Totals{-1, -1}
+		for p, end := range v.Ends[name] {
+			if start, ok := v.Starts.Lookup(name, p); ok && start.Err == nil && end.Err == nil {
+				t.Records = max(t.Records, 0) + end.Offset - start.Offset
+			}
+			if n, ok := sizes[record.TopicPartition{Topic: name, Partition: p}]; ok {
+				t.Bytes = max(t.Bytes, 0) + n
+			}
+		}
+		out[name] = t
+	}
+	return out
+}
+
+// TopicDetail describes a topic.
+type TopicDetail struct {
+	Name       string      `json:"name"`
+	ID         string      `json:"id"`
+	Internal   bool        `json:"internal"`
+	Partitions []Partition `json:"partitions"`
+	Configs    []Config    `json:"configs"`
+}
+
+type Partition struct {
+	Partition   int32   `json:"partition"`
+	Leader      int32   `json:"leader"`
+	LeaderEpoch int32   `json:"leader_epoch"`
+	Replicas    []int32 `json:"replicas"`
+	ISR         []int32 `json:"isr"`
+	Offline     []int32 `json:"offline"`
+	Start       int64   `json:"start_offset"` // -1: unknown
+	End         int64   `json:"end_offset"`   // -1: unknown
+	Bytes       int64   `json:"bytes"`        // of the largest replica; -1: unknown
+}
+
+type Config struct {
+	Name   string  `json:"name"`
+	Value  *string `json:"value"`
+	Source string  `json:"source"`
+}
+
+func (s *Cluster) DescribeTopics(ctx context.Context, names []string, allConfigs bool) ([]TopicDetail, error) {
+	topics, err := s.Admin.ListTopicsWithInternal(ctx, names...)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range topics.Sorted() {
+		if t.Err != nil {
+			return nil, fmt.Errorf("%s: %w", t.Topic, t.Err)
+		}
+	}
+	starts, err := s.Admin.ListStartOffsets(ctx, names...)
+	if err != nil {
+		return nil, err
+	}
+	ends, err := s.Admin.ListEndOffsets(ctx, names...)
+	if err != nil {
+		return nil, err
+	}
+	return Survey{topics, starts, ends}.Describe(ctx, s, allConfigs)
+}
+
+// Describe adds their configs and sizes to the topics.
+func (v Survey) Describe(ctx context.Context, s *Cluster, allConfigs bool) ([]TopicDetail, error) {
+	topics, starts, ends := v.Topics, v.Starts, v.Ends
+	configs, err := s.Admin.DescribeTopicConfigs(ctx, topics.Names()...)
+	if err != nil {
+		return nil, err
+	}
+	sizes := s.sizes(ctx, topics)
+	var out []TopicDetail
+	for _, t := range topics.Sorted() {
+		d := TopicDetail{Name: t.Topic, ID: kafkaID(t.ID), Internal: t.IsInternal, Configs: []Config{}}
+		for _, p := range t.Partitions.Sorted() {
+			row := Partition{Partition: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Replicas: orEmpty(p.Replicas), ISR: orEmpty(p.ISR),
+				Offline: orEmpty(p.OfflineReplicas), Start: -1, End: -1, Bytes: -1}
+			if l, ok := starts.Lookup(t.Topic, p.Partition); ok && l.Err == nil {
+				row.Start = l.Offset
+			}
+			if l, ok := ends.Lookup(t.Topic, p.Partition); ok && l.Err == nil {
+				row.End = l.Offset
+			}
+			if n, ok := sizes[record.TopicPartition{Topic: t.Topic, Partition: p.Partition}]; ok {
+				row.Bytes = n
+			}
+			d.Partitions = append(d.Partitions, row)
+		}
+		for _, r := range configs {
+			if r.Name != t.Topic {
+				continue
+			}
+			for _, c := range r.Configs {
+				if allConfigs || c.Source == kmsg.ConfigSourceDynamicTopicConfig {
+					d.Configs = append(d.Configs, Config{c.Key, c.Value, c.Source.String()})
+				}
+			}
+		}
+		slices.SortFunc(d.Configs, func(a, b Config) int { return strings.Compare(a.Name, b.Name) })
+		out = append(out, d)
+	}
+	return out, nil
+}
+
+// sizes returns the size of the largest replica of each partition, as far as brokers answer.
+func (s *Cluster) sizes(ctx context.Context, topics kadm.TopicDetails) map[record.TopicPartition]int64 {
+	out := map[record.TopicPartition]int64{}
+	dirs, err := s.Admin.DescribeAllLogDirs(ctx, topics.TopicsSet())
+	if err != nil {
+		s.Note("some sizes are unknown, because not every node answers")
+	}
+	dirs.Each(func(d kadm.DescribedLogDir) {
+		d.Topics.Each(func(p kadm.DescribedLogDirPartition) {
+			k := record.TopicPartition{Topic: p.Topic, Partition: p.Partition}
+			out[k] = max(out[k], p.Size)
+		})
+	})
+	return out
+}

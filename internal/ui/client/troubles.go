@@ -1,0 +1,128 @@
+package client
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+)
+
+// troubles are what the nodes say about their replicas that do not work.
+type troubles struct {
+	// byNode has an entry for each node that tells them. Earlier releases do not.
+	byNode map[int32][]metadata.Trouble
+	causes map[replicaOn]metadata.Cause
+}
+
+type replicaOn struct {
+	node      int32
+	topic     string
+	partition int32
+}
+
+// add takes a node's answer.
+func (t *troubles) add(node int32, resp *kmsg.DescribeLogDirsResponse) {
+	resp.UnknownTags.Each(func(tag uint32, value []byte) {
+		var all []metadata.Trouble
+		if tag != metadata.TroublesTag || json.Unmarshal(value, &all) != nil {
+			return
+		}
+		if t.byNode == nil {
+			t.byNode, t.causes = map[int32][]metadata.Trouble{}, map[replicaOn]metadata.Cause{}
+		}
+		t.byNode[node] = all
+		for _, trouble := range all {
+			for _, index := range trouble.Partitions {
+				t.causes[replicaOn{node, trouble.Topic, index}] = trouble.Cause
+			}
+		}
+	})
+}
+
+// voteless are those of a partition's nodes that can't vote, by the reason.
+type voteless struct {
+	down   []int32
+	closed []int32 // the replica returns once its node can open it
+	lost   []int32 // it does not return
+}
+
+func (v voteless) all() []int32 { return slices.Concat(v.down, v.closed, v.lost) }
+
+// voteless looks at a partition's replicas on some nodes.
+func (o *Overview) voteless(topic string, partition int32, nodes []int32) (v voteless) {
+	for _, id := range nodes {
+		switch n, cause := o.node(id), o.troubles.causes[replicaOn{id, topic, partition}]; {
+		case n == nil || !n.Up:
+			v.down = append(v.down, id)
+		case cause == metadata.NoMemory, cause == metadata.Forbidden, cause == metadata.Unopened:
+			v.closed = append(v.closed, id)
+		case cause == metadata.Fenced, cause == metadata.Refilled:
+			v.lost = append(v.lost, id)
+		}
+	}
+	return v
+}
+
+// upgraded says whether the running nodes know how to heal an empty disk, and to recover.
+func (o *Overview) upgraded() bool {
+	return !slices.ContainsFunc(o.nodes, func(n *Node) bool {
+		_, tells := o.troubles.byNode[n.ID]
+		return n.Up && !tells && !o.Silent(n.ID)
+	})
+}
+
+// judgeTroubles adds a fault for each cause that is to be removed on a node.
+func (o *Overview) judgeTroubles(j *judge, n *Node) {
+	for _, cause := range []metadata.Cause{metadata.NoMemory, metadata.Forbidden, metadata.Unopened, metadata.Fenced, metadata.Recovering, metadata.LettersWait} {
+		var names Named
+		var one metadata.Trouble
+		for _, t := range o.troubles.byNode[n.ID] {
+			if t.Cause == cause && o.topic(t.Topic) != nil {
+				for _, index := range t.Partitions {
+					names, one = append(names, PartitionName(t.Topic, index)), t
+				}
+			}
+		}
+		if len(names) == 0 {
+			continue
+		}
+		names.usersFirst()
+		say := func(advice, what string) {
+			if what = fmt.Sprintf("node %d %s %s", n.ID, what, names); one.Detail != "" {
+				what += " (" + one.Detail + ")"
+			}
+			j.bad(forPartitions(advice, names), "%s", what)
+		}
+		switch {
+		case cause == metadata.NoMemory:
+			say("Restart it with more memory (--memory-limit), or delete topics.", "has no memory to open")
+		case cause == metadata.Forbidden:
+			say(fmt.Sprintf("Its files must belong to its user. Run this as root on its machine, and restart it: chown -R %d %s && chmod -R u+rwX %[2]s",
+				one.User, Quoted(n.dir+"/topics/")), "may not open")
+		case cause == metadata.Unopened && n.full() != "":
+			say("It tries again once its disk has space.", "can't open")
+		case cause == metadata.Unopened:
+			say("Remove the cause, and restart the node.", "can't open")
+		case cause == metadata.Fenced:
+			say("Check its disk. A damaged replica is replaced by itself while the others are a majority. If this stays, look for \"replica fenced\" in the node's log, and restart it.",
+				"can't trust its replicas of")
+		case cause == metadata.Recovering:
+			say("They take no writes until then. It needs leaders for the internal topics, and ends within seconds once it has them.", "has not finished the recovery of")
+		default:
+			say("They are written as soon as that is corrected.", "can't write the dead letters of")
+		}
+	}
+}
+
+// Quoted writes an argument for a shell.
+func Quoted(s string) string {
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.:/@+,="
+	if s != "" && strings.Trim(s, plain) == "" {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}

@@ -1,0 +1,378 @@
+// Package console serves web pages on which people see their cluster, read its records, and change
+// it. A node serves them on its admin address.
+//
+// The server makes whole pages. Without JavaScript every page shows its data and every form works;
+// ui/console.js keeps an open page up to date. With the header "Accept: application/json" a page
+// answers with its data, in the form of chronik … -o json.
+//
+// All that a page shows is asked for by Kafka's protocol, as the person viewing it (people.go). So
+// the permissions, quotas and logs of the cluster hold here too. Only the graphs come from the
+// nodes' history, for names that the cluster has described to that person (graphs.go).
+package console
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"embed"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/node/history"
+	"github.com/chronik-go/chronik/internal/node/httpserver"
+	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/search"
+)
+
+// Node is the node that serves the pages.
+type Node interface {
+	ID() int32
+	ClusterID() string
+	// ConsoleBrokers is the address of this node in the form that the cluster's metadata have for
+	// the console: ID@HOST:PORT.
+	ConsoleBrokers() string
+	// ConsoleAccess is everyone or users.
+	ConsoleAccess() string
+	// Users has the users of the cluster, nil if there are none or the node is not ready.
+	Users() *auth.Users
+	// EndLogin ends a login to the console on all nodes before its time.
+	EndLogin(ctx context.Context, id []byte, ends time.Time) error
+	// Answer has a node of the cluster answer a request of Kafka's protocol, without its size, for
+	// the person in as.
+	Answer(ctx context.Context, node int32, as auth.Connection, request []byte) ([]byte, error)
+	// Reaches returns an error if a node can't answer now.
+	Reaches(node int32) error
+	// ClientAddr is the address at which Kafka's clients reach this node.
+	ClientAddr() string
+	// History returns the last hour of the cluster, and the nodes whose part of it is not whole.
+	History(ctx context.Context, q history.Query) (_ history.Answer, lacking []int32)
+}
+
+// Console implements httpserver.Console.
+type Console struct {
+	node      Node
+	mux       *http.ServeMux
+	people    people
+	guard     *http.CrossOriginProtection
+	searches  chan struct{} // has an element for each search under way
+	exports   chan struct{} // and for each export
+	followers seats
+	version   string // of the files below ui, for their addresses
+	templates templates
+	given     givenSchemas
+}
+
+//go:embed ui
+var ui embed.FS
+
+// requestTime bounds how long the cluster may take to answer for a page.
+const requestTime = 15 * time.Second
+
+// maxForm bounds a form. A record that is written by a page can have about as much.
+const maxForm = 1 << 20
+
+// New returns the console of a node. Close must be called.
+func New(n Node) *Console {
+	c := &Console{node: n, mux: http.NewServeMux(), guard: http.NewCrossOriginProtection(), searches: make(chan struct{}, 4)}
+	c.exports, c.templates.node = make(chan struct{}, maxExports), n
+	c.people.start(n)
+	c.version = versionOf(ui)
+	c.routes()
+	return c
+}
+
+// Close ends all requests that the pages have made.
+func (c *Console) Close() { c.people.close() }
+
+func versionOf(files fs.FS) string {
+	sum := sha256.New()
+	_ = fs.WalkDir(files, ".", func(path string, e fs.DirEntry, err error) error {
+		if err == nil && !e.IsDir() {
+			b, _ := fs.ReadFile(files, path)
+			sum.Write(b)
+		}
+		return err
+	})
+	return base64.RawURLEncoding.EncodeToString(sum.Sum(nil)[:6])
+}
+
+// policy lets pages load nothing but this server's own files, and run no script that a record or a
+// name may contain.
+const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'; " +
+	"require-trusted-types-for 'script'; trusted-types console"
+
+// ServeConsole implements httpserver.Console.
+func (c *Console) ServeConsole(w http.ResponseWriter, r *http.Request, v *httpserver.Visitor) {
+	h := w.Header()
+	h.Set("Content-Security-Policy", policy)
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Referrer-Policy", "same-origin")
+	h.Set("Cross-Origin-Opener-Policy", "same-origin")
+	h.Set("Cross-Origin-Resource-Policy", "same-origin")
+	h.Set("Cache-Control", "no-store")
+	if err := c.guard.Check(r); err != nil {
+		http.Error(w, "another web page has sent this request: "+err.Error(), http.StatusForbidden)
+		return
+	}
+	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
+	c.mux.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), visitorKey{}, v)))
+}
+
+type visitorKey struct{}
+
+func visitorOf(r *http.Request) *httpserver.Visitor {
+	return r.Context().Value(visitorKey{}).(*httpserver.Visitor)
+}
+
+// request is one request for a page, from a person with access to the console.
+type request struct {
+	*http.Request
+	ctx     context.Context
+	console *Console
+	visitor *httpserver.Visitor
+	user    string // the logged-in user; empty if the connection identifies the person or no login is needed
+	zone    *time.Location
+	who     *person // whose connections Cluster has
+	*client.Cluster
+	notes []string
+}
+
+// view is the content of a page. Data alone is the answer to programs.
+type view struct {
+	Title string
+	// Data goes into the template, and to programs.
+	Data any
+	// Nav is the entry of the menu that is marked.
+	Nav string
+	// Live pages are fetched again while they are visible.
+	Live bool
+	// Search has found Data, unless it is nil. Programs get its doubts in a header.
+	Search *search.Search
+}
+
+// page answers a GET request. Errors are shown on a page.
+type page func(r *request) (view, error)
+
+// change answers a POST request: it makes a change, and returns the page to go to.
+type change func(r *request) (to string, err error)
+
+// show serves a page with the template of that name.
+func (c *Console) show(path, name string, p page) {
+	c.mux.HandleFunc("GET "+path, func(w http.ResponseWriter, hr *http.Request) {
+		c.with(w, hr, func(r *request) {
+			began := time.Now()
+			v, err := p(r)
+			w.Header().Set("X-Refresh", strconv.Itoa(refresh(time.Since(began))))
+			if err != nil {
+				c.fail(w, r, err)
+				return
+			}
+			c.render(w, r, http.StatusOK, name, v)
+		})
+	})
+}
+
+// refresh returns after how many seconds an open page is made again: so late that it takes a
+// hundredth of a processor at most.
+func refresh(took time.Duration) int { return int(min(max((100*took).Seconds(), 3), 60)) }
+
+// do serves a form that changes something.
+func (c *Console) do(path string, f change) {
+	c.mux.HandleFunc("POST "+path, func(w http.ResponseWriter, hr *http.Request) {
+		c.with(w, hr, func(r *request) {
+			var to string
+			err := hr.ParseForm() // a form that is cut would change something else than the person has meant
+			if _, cut := errors.AsType[*http.MaxBytesError](err); cut {
+				err = failure{http.StatusRequestEntityTooLarge, fmt.Errorf("the form has more than %s, which pages don't send: use the command line", client.Size(maxForm))}
+			}
+			if err == nil {
+				to, err = f(r)
+			}
+			switch {
+			case err != nil:
+				c.fail(w, r, err)
+			case wantsJSON(hr):
+				w.WriteHeader(http.StatusNoContent)
+			default:
+				redirect(w, hr, to)
+			}
+		})
+	})
+}
+
+func wantsJSON(r *http.Request) bool {
+	return strings.Contains(r.Header.Get("Accept"), "application/json")
+}
+
+// with identifies the visitor, and calls f with this person's connection to the cluster, or asks
+// for a login.
+func (c *Console) with(w http.ResponseWriter, hr *http.Request, f func(*request)) {
+	v := visitorOf(hr)
+	user := c.loggedIn(hr)
+	if user == "" && v.Certificate == "" && !v.Open {
+		c.askLogin(w, hr, v)
+		return
+	}
+	ctx, cancel := context.WithTimeout(hr.Context(), requestTime)
+	defer cancel()
+	r := &request{Request: hr, ctx: ctx, console: c, visitor: v, user: user, zone: zoneOf(hr)}
+	if c.node.Reaches(c.node.ID()) != nil {
+		c.fail(w, r, errStarting)
+		return
+	}
+	entered := v.Entered
+	if user != "" {
+		entered = nil // the form's password is logged when it is checked
+		err := c.awaitUsers(r)
+		if c.loggedIn(hr) == "" {
+			c.askLogin(w, hr, v)
+			return
+		}
+		if err != nil {
+			c.fail(w, r, failure{http.StatusServiceUnavailable, err})
+			return
+		}
+	}
+	p, err := c.people.get(r.as(), entered)
+	if err != nil {
+		c.fail(w, r, err)
+		return
+	}
+	defer c.people.put(p)
+	r.who = p
+	r.Cluster = &client.Cluster{Client: p.client, Admin: p.admin, Timeout: requestTime, Zone: r.zone, Note: func(text string) {
+		if text != "" {
+			r.notes = append(r.notes, text)
+		}
+	}}
+	f(r)
+}
+
+// zoneOf returns the time zone of the person's browser, which the pages' script tells.
+func zoneOf(r *http.Request) *time.Location {
+	if c, err := r.Cookie("chronik_zone"); err == nil {
+		if name, err := url.QueryUnescape(c.Value); err == nil && name != "Local" {
+			if z, err := time.LoadLocation(name); err == nil {
+				return z
+			}
+		}
+	}
+	return time.UTC
+}
+
+// frame has the values that the layout needs beside the page.
+type frame struct {
+	view
+	Version, Host, User, Cluster string
+	Path                         string // of the page, without parameters
+	Login                        bool   // the person has logged in and may log out
+	Invite                       bool   // the person may log in
+	Notes                        []string
+	Menu                         []entry
+	query                        url.Values
+}
+
+type entry struct {
+	Name, Path string
+	Here       bool
+}
+
+func (c *Console) render(w http.ResponseWriter, r *request, status int, name string, v view) {
+	if wantsJSON(r.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		tellDoubts(w.Header(), v.Search)
+		w.WriteHeader(status)
+		e := json.NewEncoder(w)
+		e.SetIndent("", "  ")
+		_ = e.Encode(v.Data)
+		return
+	}
+	f := frame{view: v, Version: c.version, Host: r.Host, Path: r.URL.Path, User: r.user, Cluster: c.node.ClusterID(), Login: r.user != "", Invite: r.visitor.Secure && !r.visitor.NoPasswords && c.node.Users().Len() > 0, Notes: r.notes, query: r.URL.Query()}
+	if f.User == "" {
+		f.User = r.visitor.Certificate
+	}
+	if r.Cluster != nil {
+		for _, m := range menu {
+			m.Here = m.Name == v.Nav
+			f.Menu = append(f.Menu, m)
+		}
+	}
+	c.write(w, r.Request, status, name, r.zone, f)
+}
+
+// write sends a page, or says that it has not changed since the browser got it.
+func (c *Console) write(w http.ResponseWriter, r *http.Request, status int, name string, zone *time.Location, f frame) {
+	var b bytes.Buffer
+	if err := c.templates.in(zone)[name].ExecuteTemplate(&b, "layout", f); err != nil {
+		http.Error(w, "the page can't be made: "+err.Error(), http.StatusInternalServerError)
+		return
+	}
+	h := w.Header()
+	h.Set("Content-Type", "text/html; charset=utf-8")
+	sum := sha256.Sum256(b.Bytes())
+	tag := `"` + base64.RawURLEncoding.EncodeToString(sum[:12]) + `"`
+	h.Set("ETag", tag)
+	if status == http.StatusOK && r.Header.Get("If-None-Match") == tag {
+		w.WriteHeader(http.StatusNotModified)
+		return
+	}
+	send(w, r, status, relative(b.Bytes(), rootOf(r)))
+}
+
+// failure is an error with the status of its answer.
+type failure struct {
+	status int
+	error
+}
+
+func (f failure) Unwrap() error { return f.error }
+
+func notFound(format string, args ...any) error {
+	return failure{http.StatusNotFound, fmt.Errorf(format, args...)}
+}
+
+func badRequest(format string, args ...any) error {
+	return failure{http.StatusBadRequest, fmt.Errorf(format, args...)}
+}
+
+var errStarting = failure{http.StatusServiceUnavailable, errors.New("the node is still starting. This page shows itself when it is ready")}
+
+// fail shows an error with its remedy.
+func (c *Console) fail(w http.ResponseWriter, r *request, err error) {
+	status := http.StatusInternalServerError
+	p := problem{Error: sentence(err)}
+	var f failure
+	switch {
+	case refused(err):
+		status, p = http.StatusForbidden, r.refusal(err)
+	case errors.As(err, new(*kgo.ErrFirstReadEOF)): // the client would suspect TLS
+		status, p.Error = http.StatusBadGateway, "A node has stopped answering. Load the page again, and the others are asked."
+	case errors.Is(err, client.ErrUnread):
+		status = http.StatusServiceUnavailable
+	case errors.As(err, &f):
+		status = f.status
+	}
+	if errors.Is(r.ctx.Err(), context.DeadlineExceeded) {
+		status, p.Error = http.StatusGatewayTimeout, fmt.Sprintf("The cluster has not answered within %v.", requestTime)
+		p.Help = "A node may hang: the overview says which can't be reached."
+	}
+	c.render(w, r, status, "problem", view{Title: "That did not work", Data: p, Live: status == http.StatusServiceUnavailable && !errors.Is(err, client.ErrUnread)})
+}
+
+// problem is the content of an error page.
+type problem struct {
+	Error   string `json:"error"`
+	Help    string `json:"help,omitempty"`
+	Command string `json:"command,omitempty"`
+}

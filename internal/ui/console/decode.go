@@ -1,0 +1,221 @@
+package console
+
+import (
+	"bytes"
+	"compress/flate"
+	"context"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/schema"
+	"github.com/chronik-go/chronik/internal/schema/catalog"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+// Keys and values with a schema are shown as JSON. A value has its schema with it, names one of
+// the cluster's registry, or the person gives one. A schema that a person gives stands in the
+// addresses of pages, so it holds on every node, and can be passed on with a link.
+
+const (
+	// maxPacked bounds a schema in an address: the header of a request has 16 KB.
+	maxPacked = 10 << 10
+	// maxGiven is for how many schemas in addresses the result of reading them is kept.
+	maxGiven = 64
+)
+
+// given is a schema as a person has given it: its text, or its name in the registry. Message is the
+// message of Protobuf, which may be empty.
+type given struct{ Text, Message string }
+
+// pack writes a schema for an address.
+func (g given) pack() (string, error) {
+	if strings.TrimSpace(g.Text) == "" {
+		return "", nil
+	}
+	var b bytes.Buffer
+	z, _ := flate.NewWriter(&b, flate.BestCompression) // the level is valid
+	_, _ = io.WriteString(z, strings.TrimSpace(g.Message)+"\n"+strings.TrimSpace(g.Text))
+	_ = z.Close()
+	out := base64.RawURLEncoding.EncodeToString(b.Bytes())
+	if len(out) > maxPacked {
+		return "", badRequest("the schema is too long: %s compressed, and %s fit into the address of a page. Leave out comments, and the types that these records don't use", client.Size(int64(len(out))), client.Size(maxPacked))
+	}
+	return out, nil
+}
+
+// unpack is the reverse of pack.
+func unpack(s string) (given, error) {
+	b, err := base64.RawURLEncoding.DecodeString(s)
+	if err == nil {
+		b, err = io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(b)), schema.MaxText))
+	}
+	message, text, ok := strings.Cut(string(b), "\n")
+	if err != nil || !ok {
+		return given{}, badRequest("the schema in the address of this page is damaged")
+	}
+	return given{Text: text, Message: message}, nil
+}
+
+// named says whether the text is the name of a schema in the registry: one word, which no schema
+// is.
+func (g given) named() bool { return !strings.ContainsAny(g.Text, " \t\n{[\"") }
+
+// givenSchemas has schemas from addresses that were read lately.
+type givenSchemas struct {
+	mu sync.Mutex
+	by map[string]*schema.Schema
+}
+
+func (c *givenSchemas) parse(packed string, g given) (*schema.Schema, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s := c.by[packed]; s != nil {
+		return s, nil
+	}
+	s, err := schema.Parse(g.Text, g.Message)
+	if err != nil {
+		return nil, badRequest("the schema can't be read: %w", err)
+	}
+	if c.by == nil || len(c.by) >= maxGiven {
+		c.by = map[string]*schema.Schema{}
+	}
+	c.by[packed] = s
+	return s, nil
+}
+
+// decoder shows the values of a topic as JSON, as far as it finds their schemas. It is safe for
+// concurrent use.
+type decoder struct {
+	r     *request
+	ctx   context.Context
+	Given given
+	only  *schema.Schema // that the person has given, nil if the values say which one they have
+	off   bool
+
+	mu      sync.Mutex
+	updated bool // the registry was read for this request
+	found   map[client.SchemaID]*catalog.Version
+	unknown string // the id of a value that the registry lacks
+	failed  int    // values that do not fit their schema
+	why     error  // the first of them
+}
+
+// decoder returns the decoder for a request, whose parameter schema is one that a person has given.
+// Programs get values as they are if they give none.
+func (r *request) decoder(ctx context.Context) (*decoder, error) {
+	d := &decoder{r: r, ctx: ctx, found: map[client.SchemaID]*catalog.Version{}}
+	packed := r.FormValue("schema")
+	if d.off = packed == "" && wantsJSON(r.Request); packed == "" {
+		return d, nil
+	}
+	var err error
+	if d.Given, err = unpack(packed); err != nil {
+		return nil, err
+	}
+	if !d.Given.named() {
+		d.only, err = r.console.given.parse(packed, d.Given)
+		return d, err
+	}
+	err = r.who.registered(func(g *client.Registry) error {
+		if err := r.UpdateRegistry(ctx, g); err != nil {
+			return err
+		}
+		if d.only, err = g.Parse(g.Named(d.Given.Text)); d.only != nil {
+			d.only, err = d.only.For(d.Given.Message)
+		}
+		return err
+	})
+	if err == nil && d.only == nil {
+		err = notFound("no schema registry of this cluster has %q: paste the text of the schema instead", visible(d.Given.Text))
+	}
+	return d, err
+}
+
+// record replaces the key and the value of a record by their JSON, if they have a schema. A key
+// that does not fit is no fault, because binary numbers look like frames.
+func (d *decoder) record(r *kgo.Record) {
+	if d.off || d.ctx.Err() != nil {
+		return
+	}
+	if !wantsJSON(d.r.Request) {
+		if key, err := d.part(r, client.KeyPart, nil); key != nil && err == nil {
+			r.Key = key
+		}
+	}
+	value, contained, err := schema.Contained(r.Value)
+	if !contained {
+		value, err = d.part(r, client.ValuePart, d.only)
+	}
+	if err != nil {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if d.failed++; d.why == nil {
+			d.why = err
+		}
+	} else if value != nil {
+		r.Value = value
+	}
+}
+
+// part decodes a part with a schema, or else with the one that it names. Without both it is nil.
+func (d *decoder) part(r *kgo.Record, part client.Part, of *schema.Schema) (_ []byte, err error) {
+	id, b, framed := part.Framed(r)
+	if of == nil && framed {
+		of, err = d.byID(id, part)
+	}
+	if of == nil || len(b) == 0 {
+		return nil, err
+	}
+	return of.Decode(b)
+}
+
+// byID returns the schema of the registry with an id, nil if there is none. The registry is read
+// once for a page, which also checks that the person may still read it.
+func (d *decoder) byID(id client.SchemaID, part client.Part) (of *schema.Schema, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	err = d.r.who.registered(func(g *client.Registry) error {
+		if !d.updated {
+			d.updated = true
+			if refused(d.r.UpdateRegistry(d.ctx, g)) { // values are shown as they are
+				*g = client.Registry{}
+			}
+		}
+		v := d.found[id]
+		if v == nil {
+			v = g.Find(id)
+		}
+		if v != nil {
+			d.found[id] = v
+		} else if part == client.ValuePart && d.unknown == "" {
+			d.unknown = id.String()
+		}
+		of, err = g.Parse(v)
+		return err
+	})
+	return of, err
+}
+
+// remark says why values are shown as they are, empty if there is nothing to say.
+func (d *decoder) remark() string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch {
+	case d.failed > 0:
+		return fmt.Sprintf("%s not fit the schema: %v", times(d.failed, "value does", "values do"), d.why)
+	case d.unknown != "":
+		return fmt.Sprintf("Some values may name schema %s of a registry, which is not in this cluster, or which you may not read. Decode takes its text.", d.unknown)
+	}
+	return ""
+}
+
+// decode takes the schema that a person gives, and shows the records with it.
+func decode(r *request) (string, error) {
+	packed, err := given{r.PostFormValue("text"), r.PostFormValue("message")}.pack()
+	return string(path("/topic", "name", r.FormValue("name"), "find", r.FormValue("find"), "partition", r.FormValue("partition"), "order", r.FormValue("order"), "schema", packed)), err
+}

@@ -1,0 +1,39 @@
+package console
+
+import (
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/chronik-go/chronik/internal/ui/search"
+)
+
+const (
+	// doubtsHeader tells programs what the page tells people: the likely mistakes in a search.
+	doubtsHeader = "X-Search-Doubts"
+	// maxDoubts is about the most bytes of that header. Proxies refuse answers with long headers.
+	maxDoubts = 1000
+)
+
+// tellDoubts sets doubtsHeader if there are doubts about a search, which may be nil. The text
+// repeats parts of the search, so all but printable ASCII is escaped.
+func tellDoubts(h http.Header, s *search.Search) {
+	if s == nil {
+		return
+	}
+	var text strings.Builder
+	for _, r := range strings.Join(s.Doubts(), " ") {
+		if text.Len() >= maxDoubts {
+			text.WriteString("...")
+			break
+		}
+		if ' ' <= r && r <= '~' {
+			text.WriteRune(r)
+		} else {
+			text.WriteString(strings.Trim(strconv.QuoteRuneToASCII(r), "'"))
+		}
+	}
+	if text.Len() > 0 {
+		h.Set(doubtsHeader, text.String())
+	}
+}

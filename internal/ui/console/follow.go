@@ -1,0 +1,125 @@
+package console
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/search"
+)
+
+// follow sends the records of a topic that are written from now on, until the browser leaves: rows
+// of the table to pages, and lines as in chronik consume -o json to programs.
+func (c *Console) follow(w http.ResponseWriter, hr *http.Request) {
+	c.with(w, hr, func(r *request) {
+		leave, err := c.followers.take(r.as())
+		if err != nil {
+			c.fail(w, r, err)
+			return
+		}
+		defer leave()
+		t, err := r.oneTopic()
+		if err != nil {
+			c.fail(w, r, err)
+			return
+		}
+		if id := r.FormValue("id"); id != "" && id != t.ID {
+			c.fail(w, r, errChanged)
+			return
+		}
+		if err := c.stream(w, r, t); err != nil {
+			c.fail(w, r, err)
+		}
+	})
+}
+
+// stream is the part of follow that begins the answer. Once it has, errors end it.
+func (c *Console) stream(w http.ResponseWriter, r *request, t client.Topic) error {
+	from := map[int32]kgo.Offset{}
+	only := r.FormValue("partition")
+	since, err := r.before(t.Name, r.FormValue("since"))
+	if err != nil {
+		return err
+	}
+	v, unread, err := r.SurveyTopic(r.ctx, t.Name, nil)
+	if err != nil {
+		return err
+	}
+	for p, end := range v.Ends[t.Name] {
+		switch at, known := since[p]; {
+		case only != "" && only != strconv.Itoa(int(p)):
+		case known && (unread[p] != nil || at < end.Offset):
+			from[p] = kgo.NewOffset().At(at)
+		case unread[p] != nil: // it is followed when it has a leader again
+			from[p] = kgo.NewOffset().AfterMilli(time.Now().UnixMilli())
+		default:
+			from[p] = kgo.NewOffset().At(end.Offset)
+		}
+	}
+	cl, err := c.people.client(r.as(), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{t.Name: from}), kgo.FetchMaxWait(2*time.Second), kgo.FetchMaxBytes(4<<20))
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	out := http.NewResponseController(w)
+	lines := wantsJSON(r.Request)
+	w.Header().Set("Content-Type", map[bool]string{true: "application/x-ndjson", false: "text/html; charset=utf-8"}[lines])
+	w.Header().Set("X-Accel-Buffering", "no")
+	wanted, rows := search.Parse(r.FormValue("find")), c.templates.in(r.zone)["records"]
+	tellDoubts(w.Header(), wanted)
+	if _, err := w.Write([]byte("\n")); err != nil || out.Flush() != nil { // the browser learns at once that it follows the topic
+		return nil
+	}
+	for r.Context().Err() == nil && c.people.ctx.Err() == nil && c.still(r) {
+		// A poll that ends without records writes an empty line, so that the connection is known to
+		// live.
+		ctx, cancel := context.WithTimeout(r.Context(), 15*time.Second)
+		stop := context.AfterFunc(c.people.ctx, cancel)
+		fetches := cl.PollRecords(ctx, recordsPerPage)
+		stop()
+		cancel()
+		_ = out.SetWriteDeadline(time.Now().Add(30 * time.Second))
+		if !c.still(r) || slices.ContainsFunc(fetches.Errors(), func(e kgo.FetchError) bool { return final(e.Err) }) {
+			return nil
+		}
+		d, err := r.decoder(r.Context())
+		if err == nil {
+			_, err = w.Write([]byte("\n"))
+		}
+		for it := fetches.RecordIter(); err == nil && !it.Done(); {
+			rec := new(*it.Next()) // a copy, or fetches would keep all decoded values in memory
+			size := len(rec.Key) + len(rec.Value)
+			d.record(rec)
+			if !wanted.Match(rec) {
+				continue
+			}
+			if lines {
+				err = json.NewEncoder(w).Encode(client.NewRecord(rec))
+			} else {
+				err = rows.ExecuteTemplate(w, "row", newRow(client.ClipRecord(rec, size, clipped), r.FormValue("schema")))
+			}
+		}
+		if err == nil {
+			err = out.Flush()
+		}
+		if err != nil {
+			return nil
+		}
+	}
+	return nil
+}
+
+// final says whether a topic can't be followed any more after an error: the person may not read it,
+// it was deleted, or its next record is too large.
+func final(err error) bool {
+	return refused(err) || errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) ||
+		errors.Is(err, kerr.MessageTooLarge)
+}

@@ -1,0 +1,196 @@
+package console
+
+import (
+	"context"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/node/httpserver"
+)
+
+// A login is a cookie with the user, its end, and a key that follows from the password. The cookie
+// is encrypted with the cluster's secret, so every node accepts it. Nodes store only the key's
+// hash, so a reader of a backup can't make a cookie. A new password or the deletion of the user
+// ends the login. When a person logs out, the cluster remembers that.
+
+// loginTime is how long a login lasts.
+const loginTime = 12 * time.Hour
+
+// session is a login of a user.
+type session struct {
+	user string
+	key  []byte // see auth.Users.ClientKey
+	// number is random, so that no two logins are the same.
+	number, ends uint64 // ends is in seconds since 1970
+}
+
+// cookieName has a part of the cluster's id, because browsers send cookies to all ports of a host.
+func (c *Console) cookieName() string {
+	sum := sha256.Sum256([]byte(c.node.ClusterID()))
+	return "chronik_" + base64.RawURLEncoding.EncodeToString(sum[:6])
+}
+
+func (s session) head() []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, s.ends), s.number)
+}
+
+// seal returns the cipher of cookies.
+func seal(users *auth.Users) cipher.AEAD {
+	key := hmac.New(sha256.New, users.Secret)
+	key.Write([]byte("console login"))
+	block, _ := aes.NewCipher(key.Sum(nil))        // the key has 32 bytes
+	aead, _ := cipher.NewGCMWithRandomNonce(block) // the cipher is AES
+	return aead
+}
+
+// cookie returns the value of the cookie.
+func (s session) cookie(users *auth.Users) string {
+	plain := slices.Concat(s.head(), []byte{byte(len(s.key))}, s.key, []byte(s.user))
+	return base64.RawURLEncoding.EncodeToString(seal(users).Seal(nil, nil, plain, nil))
+}
+
+// ended returns how the cluster remembers that the person has logged out.
+func (s session) ended() auth.EndedLogin {
+	return auth.EndedLogin{ID: string(s.head()[8:]), Ends: int64(s.ends)}
+}
+
+// session returns the login of a request, false if there is none or it has ended.
+func (c *Console) session(r *http.Request) (s session, ok bool) {
+	cookie, err := r.Cookie(c.cookieName())
+	if err != nil {
+		return s, false
+	}
+	users := c.node.Users()
+	b, err := base64.RawURLEncoding.DecodeString(cookie.Value)
+	if err != nil || users == nil {
+		return s, false
+	}
+	const keyAt = 17 // behind the head and the key's length
+	if b, err = seal(users).Open(nil, nil, b, nil); err != nil || len(b) < keyAt || len(b) < keyAt+int(b[keyAt-1]) {
+		return s, false
+	}
+	userAt := keyAt + int(b[keyAt-1])
+	s = session{ends: binary.BigEndian.Uint64(b), number: binary.BigEndian.Uint64(b[8:]), key: b[keyAt:userAt], user: string(b[userAt:])}
+	if !users.Proves(s.user, s.key) {
+		return s, false
+	}
+	return s, uint64(time.Now().Unix()) < s.ends && !users.LoginEnded(s.ended())
+}
+
+// loggedIn returns the user that makes a request, empty without a valid login.
+func (c *Console) loggedIn(r *http.Request) string {
+	if s, ok := c.session(r); ok && !visitorOf(r).NoPasswords {
+		return s.user
+	}
+	return ""
+}
+
+// awaitUsers returns nil once the node's users are recent enough to check the login of r. A node
+// answers no request of a user before that, and ApiVersions is the cheapest request.
+func (c *Console) awaitUsers(r *request) error {
+	frame := kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 0)
+	_, err := c.node.Answer(r.ctx, c.node.ID(), r.as(), frame[4:]) // without the size
+	return err
+}
+
+// login is the content of the login page.
+type login struct {
+	To, User, Error string
+	// Closed is the reason for which no login is possible here, with the remedy. It is empty if
+	// logins are possible.
+	Closed, Open string
+}
+
+// askLogin answers a visitor that has to log in first.
+func (c *Console) askLogin(w http.ResponseWriter, r *http.Request, v *httpserver.Visitor) {
+	to := "/"
+	if r.Method == http.MethodGet {
+		to = r.URL.RequestURI()
+	}
+	c.loginPage(w, r, v, http.StatusUnauthorized, login{To: to})
+}
+
+func (c *Console) loginPage(w http.ResponseWriter, r *http.Request, v *httpserver.Visitor, status int, l login) {
+	host := (&url.URL{Host: r.Host}).Hostname()
+	switch {
+	case c.node.Reaches(c.node.ID()) != nil:
+		l.Closed = "The node is still starting. Try again in a moment."
+	case !v.Secure:
+		l.Closed = "This page is not encrypted, so it takes no passwords. Give the server certificates (--certs-dir), or open a tunnel to it:"
+		l.Open = "ssh -L 9644:localhost:9644 " + host
+	case v.NoPasswords:
+		l.Closed = "No Kafka listener of this node admits you by a password alone, so the console takes no passwords. To open it for passwords and certificates, start the server with:"
+		l.Open = "--console-access users"
+	case c.node.Users().Len() == 0:
+		l.Closed = "This cluster has no users to log in as. Create one, or start the server with --console-access everyone to admit every client that reaches this address:"
+		l.Open = "chronik user create ann"
+	}
+	if wantsJSON(r) {
+		http.Error(w, "log in first, or use a client certificate", status)
+		return
+	}
+	c.write(w, r, status, "login", time.UTC, frame{view: view{Title: "Log in", Data: l}, Version: c.version, Host: r.Host, Cluster: c.node.ClusterID()})
+}
+
+// logIn takes the form of that page.
+func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
+	v := visitorOf(r)
+	l := login{To: localPath(r.FormValue("to")), User: r.FormValue("user")}
+	if !v.Secure || v.NoPasswords {
+		c.loginPage(w, r, v, http.StatusForbidden, l)
+		return
+	}
+	if err := v.CheckPassword(r.Context(), l.User, r.FormValue("password")); err != nil {
+		status := http.StatusUnauthorized
+		if l.Error = "There is no such user, or the password is wrong."; !errors.Is(err, auth.ErrCredentials) {
+			status, l.Error = http.StatusServiceUnavailable, "The password could not be checked now. Try again in a moment."
+		}
+		c.loginPage(w, r, v, status, l)
+		return
+	}
+	users := c.node.Users()
+	s := session{user: l.User, key: users.ClientKey(l.User, r.FormValue("password")), number: rand.Uint64(), ends: uint64(time.Now().Add(loginTime).Unix())}
+	// Without a path the cookie is for the console's root, and not for other programs of a proxy.
+	http.SetCookie(w, &http.Cookie{Name: c.cookieName(), Value: s.cookie(users), MaxAge: int(loginTime / time.Second),
+		HttpOnly: true, Secure: v.Encrypted, SameSite: http.SameSiteLaxMode})
+	redirect(w, r, l.To)
+}
+
+// logOut ends the login on all nodes, so that a copy of the cookie is worth nothing.
+func (c *Console) logOut(w http.ResponseWriter, r *http.Request) {
+	v := visitorOf(r)
+	http.SetCookie(w, &http.Cookie{Name: c.cookieName(), MaxAge: -1, HttpOnly: true, Secure: v.Encrypted, SameSite: http.SameSiteLaxMode})
+	if s, ok := c.session(r); ok {
+		ctx, cancel := context.WithTimeout(r.Context(), requestTime)
+		defer cancel()
+		if err := c.node.EndLogin(ctx, []byte(s.ended().ID), time.Unix(int64(s.ends), 0)); err != nil {
+			c.loginPage(w, r, v, http.StatusOK, login{To: "/", Error: fmt.Sprintf("This browser is logged out. A copy of its cookie would work for up to 12 hours, or until you change the password, because the cluster could not be told: %v", err)})
+			return
+		}
+	}
+	redirect(w, r, "/")
+}
+
+// localPath returns a path of this console, so that no link leads elsewhere after the login.
+func localPath(to string) string {
+	u, err := url.Parse(to)
+	if err != nil || u.Host != "" || u.Scheme != "" || !strings.HasPrefix(to, "/") || strings.HasPrefix(to, "//") || strings.Contains(to, `\`) {
+		return "/"
+	}
+	return to
+}

@@ -1,0 +1,89 @@
+package console
+
+import (
+	"github.com/chronik-go/chronik/internal/node/history"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+// overview lists the problems of the cluster with their remedies, the most urgent first.
+func overview(r *request) (view, error) {
+	o, err := r.Overview(r.ctx)
+	if refused(err) && !wantsJSON(r.Request) { // this is the first page of most users after the login
+		return view{Title: "Overview", Nav: "Overview", Data: overviewPage{Refusal: r.refusal(err)}}, nil
+	}
+	if err != nil {
+		return view{}, err
+	}
+	report := o.Report()
+	if wantsJSON(r.Request) {
+		return view{Data: report}, nil
+	}
+	p := overviewPage{Report: report, Up: up(report.Nodes), Partial: o.Partial}
+	var own int
+	p.Topics, own = o.Topics()
+	p.Empty = p.Topics == 0 && !o.Partial
+	p.Internal = report.Partitions - own
+	if !p.Empty && !o.Partial { // the sum would tell of hidden topics
+		p.Graphs = graphsOf(r, "", history.AllTopics)
+	}
+	for _, f := range report.Findings {
+		if f.Bad {
+			p.Faults++
+		} else {
+			p.Remarks++
+		}
+		p.Findings = append(p.Findings, withButton(f))
+	}
+	return view{Title: "Overview", Nav: "Overview", Live: true, Data: p}, nil
+}
+
+type overviewPage struct {
+	*client.Report
+	Findings        []finding
+	Faults, Remarks int
+	Topics, Up      int
+	Internal        int // the partitions of internal topics, which Report and the findings count too
+	Empty, Partial  bool
+	Graphs          *graphs
+	Refusal         problem // set in place of Report for a person without permission to describe the cluster
+}
+
+// finding has a button if the console has a page for its remedy.
+type finding struct {
+	client.Finding
+	Button, To string
+}
+
+// withButton gives a finding the button for its step. Buttons are links: a page shows each change
+// first.
+func withButton(f client.Finding) finding {
+	to := func(button, page string, pairs ...any) finding {
+		return finding{f, button, string(path(page, pairs...))}
+	}
+	switch f.Step {
+	case client.RemoveNode:
+		return to("Remove node "+f.Of+"…", "/node/remove", "node", f.Of)
+	case client.ResumeMoves:
+		return to("Let partitions move", "/moves")
+	case client.AddReplicas:
+		return to("Add replicas to "+f.Of+"…", "/topic/replicas", "name", f.Of)
+	case client.LowerRetention:
+		return to("Lower the retention of "+f.Of+"…", "/setting", "of", "topic:"+f.Of, "config", "retention.ms")
+	case client.ShowPartitions:
+		return to("Show the partitions of "+f.Of, "/topic/partitions", "name", f.Of)
+	case client.ShowNodes:
+		return to("Show the nodes", "/nodes")
+	case client.ShowMoves:
+		return to("Show the moves", "/moves")
+	}
+	return finding{Finding: f}
+}
+
+func up(nodes []*client.Node) (n int) {
+	for _, x := range nodes {
+		if x.Up {
+			n++
+		}
+	}
+	return n
+}

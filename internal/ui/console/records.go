@@ -1,0 +1,515 @@
+package console
+
+import (
+	"bytes"
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"html/template"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/search"
+)
+
+const (
+	// recordsPerPage is how many records a page has, and clipped how many bytes of a value a list
+	// shows at most.
+	recordsPerPage = 50
+	clipped        = 4 << 10
+	// shortKey is how many bytes fit the column of keys, unless it is widened.
+	shortKey = 15
+	// A search ends after searchTime or searchBytes, and can go on from there.
+	searchTime  = 5 * time.Second
+	searchBytes = 1 << 30
+	// maxShown is how much of a value a page shows. The rest can be downloaded.
+	maxShown = 1 << 20
+	// neighbourBytes is about how much is read to find the record before the one that a page shows.
+	neighbourBytes = 1 << 20
+	// maxHeaders is how many headers of a record a page shows, and maxHeader how many bytes of
+	// each.
+	maxHeaders, maxHeader = 100, 4096
+	// maxAnswer bounds the records in an answer to a program, in bytes after decoding. headerJSON
+	// is about the size of an empty header there.
+	maxAnswer, headerJSON = 64 << 20, 20
+)
+
+type recordsPage struct {
+	Topic      client.Topic
+	Tab        string
+	Find, From string
+	Partition  string
+	Partitions []int32
+	Records    []row
+	Next       string // the address of the next page
+	Searched   int64
+	Back       time.Time
+	Spent      bool
+	Follow     string // the address of the records written from now on, which begin at Since
+	Since      string
+	Help       string
+	Order      string // "oldest", or empty for the newest first
+	Reading    string // how the search was read
+	Doubts     []string
+	Unread     string
+	LongKeys   bool
+	Schema     string // the parameter schema, which links pass on
+	Given      given
+}
+
+// row is a record in a list.
+type row struct {
+	client.Clipped
+	Topic    string
+	Text     string // of the value, on one line
+	Kind     string // text, hex or null
+	Schema   string // the parameter schema of the page
+	Withheld string // see ops.Withheld
+}
+
+func newRow(r client.Clipped, schema string) row {
+	out := row{Clipped: r, Topic: r.Record.Topic, Schema: schema}
+	out.Text, out.Kind = preview(r.Value, r.Cut)
+	return out
+}
+
+// KeyText returns the key for people.
+func (r row) KeyText() string {
+	if _, kind := preview(r.Key, len(r.Key) >= clipped); kind == "hex" {
+		return hex.EncodeToString(r.Key)
+	}
+	return string(withLetters(r.Key, len(r.Key) >= clipped))
+}
+
+// Opened returns the value as the opened row shows it.
+func (r row) Opened() template.HTML {
+	text, kind := whole(r.Value, r.Cut)
+	if kind == "JSON" && len(text) > 4*clipped { // it is mostly indentation
+		text, kind = string(withLetters(r.Value, r.Cut)), "text"
+	} else if r.Cut && kind == "text" && strings.HasPrefix(text, "{") {
+		kind = "JSON"
+	}
+	return coloured(text, kind)
+}
+
+// ShownHeaders returns the headers for people.
+func (r row) ShownHeaders() []header { return headersOf(r.Record) }
+
+// Short reports whether the record's own page shows more than the row.
+func (r row) Short() bool { return r.Partial || len(r.Headers) > maxHeaders }
+
+// preview returns the beginning of a value on one line.
+func preview(b []byte, cut bool) (text, kind string) {
+	if b == nil {
+		return "null", "null"
+	}
+	if cut { // a character may be cut in two
+		for n := 0; n < utf8.UTFMax && len(b) > 0 && !utf8.Valid(b); n++ {
+			b = b[:len(b)-1]
+		}
+	}
+	if len(b) == 0 {
+		return "", "text"
+	}
+	if utf8.Valid(b) && !slices.ContainsFunc(b, func(c byte) bool { return c < ' ' && c != '\n' && c != '\t' && c != '\r' }) {
+		var short bytes.Buffer
+		if b[0] == '{' && json.Compact(&short, b) == nil {
+			b = short.Bytes()
+		}
+		b = withLetters(b, cut)
+		return strings.Join(strings.Fields(strings.ToValidUTF8(string(b[:min(len(b), 400)]), "")), " "), "text"
+	}
+	return hex.EncodeToString(b[:min(len(b), 48)]), "hex"
+}
+
+// oneTopic returns the topic that a request names.
+func (r *request) oneTopic() (client.Topic, error) {
+	name := r.FormValue("name")
+	if name == "" {
+		return client.Topic{}, notFound("no topic is named")
+	}
+	t, err := r.Topic(r.ctx, name)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.InvalidTopicException) {
+		err = notFound("there is no topic %q", visible(name))
+	}
+	return t, err
+}
+
+// selection is the records that the parameters of a page or an export ask for.
+type selection struct {
+	topic   client.Topic
+	query   client.Newest
+	wanted  *search.Search // nil for all
+	decoder *decoder
+}
+
+// newSelection reads these parameters. Records are decoded until ctx ends.
+func newSelection(ctx context.Context, r *request) (s selection, err error) {
+	if s.topic, err = r.oneTopic(); err != nil {
+		return s, err
+	}
+	if s.decoder, err = r.decoder(ctx); err != nil {
+		return s, err
+	}
+	s.query = client.Newest{Topic: s.topic.Name, Decode: s.decoder.record, Forward: r.FormValue("order") == "oldest",
+		Most: recordsPerPage, Within: searchTime, Bytes: searchBytes, Clip: clipped}
+	if s.wanted = search.Parse(r.FormValue("find")); s.wanted != nil {
+		s.query.Match = s.wanted.Match
+	}
+	if text := r.FormValue("partition"); text != "" {
+		n, err := strconv.ParseInt(text, 10, 32)
+		if err != nil || n < 0 || int(n) >= s.topic.Partitions {
+			return s, badRequest("%s has no partition %q", visible(s.topic.Name), visible(text))
+		}
+		s.query.Partitions = []int32{int32(n)}
+	}
+	if from := strings.TrimSpace(r.FormValue("from")); strings.HasPrefix(from, "<") {
+		s.query.Before, err = r.before(s.topic.Name, from)
+	} else if from != "" {
+		if s.query.Position, err = client.ParsePosition(from, time.Now().In(r.zone)); err != nil {
+			err = failure{http.StatusBadRequest, err}
+		}
+	}
+	return s, err
+}
+
+// records shows the newest or the oldest records of a topic, or those that are searched for.
+func records(r *request) (view, error) {
+	s, err := newSelection(r.ctx, r)
+	if err != nil {
+		return view{}, err
+	}
+	if s.wanted != nil { // each search may read a gigabyte
+		select {
+		case r.console.searches <- struct{}{}:
+			defer func() { <-r.console.searches }()
+		case <-r.ctx.Done():
+			return view{}, r.ctx.Err()
+		}
+	}
+	found, err := r.Newest(r.ctx, s.query)
+	if err != nil {
+		return view{}, err
+	}
+	if wantsJSON(r.Request) {
+		return s.forPrograms(r, found)
+	}
+	t := s.topic
+	p := recordsPage{Topic: t, Tab: "records", Find: strings.TrimSpace(r.FormValue("find")), From: strings.TrimSpace(r.FormValue("from")), Partition: r.FormValue("partition"),
+		Help: search.Help, Schema: r.FormValue("schema"), Given: s.decoder.Given, Searched: found.Searched, Back: found.Back, Spent: found.Spent, Unread: found.Unread.String()}
+	for i := range t.Partitions {
+		p.Partitions = append(p.Partitions, int32(i))
+	}
+	if s.wanted != nil {
+		p.Reading, p.Doubts = s.wanted.Reading(), s.wanted.Doubts()
+	}
+	var shown []*kgo.Record
+	for _, rec := range found.Records {
+		p.Records, shown = append(p.Records, newRow(rec, p.Schema)), append(shown, rec.Record)
+		p.LongKeys = p.LongKeys || len(rec.Key) > shortKey
+	}
+	withheld := r.withheld(shown...)
+	for i, rec := range shown {
+		p.Records[i].Withheld = withheld[rec]
+	}
+	r.Note(s.decoder.remark())
+	if s.query.Forward {
+		p.Order = "oldest"
+	} else if p.From == "" {
+		p.Follow = string(path("/topic/follow", "name", t.Name, "id", t.ID, "find", p.Find, "partition", p.Partition, "schema", p.Schema))
+		p.Since = strings.TrimPrefix(before(found.End), "<")
+	}
+	if strings.HasPrefix(p.From, "<") { // the form and exports begin where the first page did
+		p.From = r.FormValue("began")
+	}
+	if len(found.Before) > 0 {
+		p.Next = string(p.link("/topic", "from", before(found.Before), "began", p.From))
+	}
+	return view{Title: visible(t.Name), Nav: "Topics", Data: p}, nil
+}
+
+// link returns an address with the page's search and further parameters.
+func (p recordsPage) link(to string, more ...any) template.URL {
+	return path(to, append(more, "name", p.Topic.Name, "find", p.Find, "partition", p.Partition, "schema", p.Schema, "order", p.Order)...)
+}
+
+// Export returns the address of all matches as a file.
+func (p recordsPage) Export(format string) template.URL {
+	return p.link("/topic/export", "from", p.From, "format", format)
+}
+
+// forPrograms returns the records of a page whole.
+func (s selection) forPrograms(r *request, found *client.Found) (view, error) {
+	err := found.Unread.Err()
+	if err != nil {
+		return view{}, err
+	}
+	out := []client.Record{}
+	size := 0
+	for _, rec := range found.Records {
+		whole := rec.Record
+		if rec.Partial {
+			if whole, err = r.Record(r.ctx, rec.Topic, rec.Partition, rec.Offset); err != nil {
+				return view{}, err
+			}
+			s.decoder.record(whole)
+		}
+		for _, h := range whole.Headers {
+			size += headerJSON + len(h.Key) + len(h.Value)
+		}
+		if size += len(whole.Key) + len(whole.Value); size > maxAnswer {
+			return view{}, failure{http.StatusRequestEntityTooLarge, fmt.Errorf("these records have more than %s together: ask for them one by one, at /record", client.Size(maxAnswer))}
+		}
+		out = append(out, client.NewRecord(whole))
+	}
+	return view{Data: out, Search: s.wanted}, nil
+}
+
+// withheld returns the marks for records of transactions. A page is shown without them if the
+// cluster does not answer.
+func (r *request) withheld(records ...*kgo.Record) map[*kgo.Record]string {
+	marks, err := r.Withheld(r.ctx, records)
+	if err != nil {
+		r.Note("Records of aborted transactions are not marked: " + sentence(err))
+	}
+	return marks
+}
+
+// before writes where a search goes on: <0:123,1:45.
+func before(at map[int32]int64) string {
+	var parts []string
+	for p, o := range at {
+		parts = append(parts, fmt.Sprintf("%d:%d", p, o))
+	}
+	slices.Sort(parts)
+	return "<" + strings.Join(parts, ",")
+}
+
+// before reads the parameter from: the output of the function before, or a position as people write
+// it. An empty one stands for the end.
+func (r *request) before(topic, from string) (map[int32]int64, error) {
+	out := map[int32]int64{}
+	if rest, ok := strings.CutPrefix(from, "<"); ok {
+		for part := range strings.FieldsFuncSeq(rest, func(c rune) bool { return c == ',' }) {
+			var p int32
+			var o int64
+			if _, err := fmt.Sscanf(part, "%d:%d", &p, &o); err != nil {
+				return nil, badRequest("the address of this page is damaged")
+			}
+			out[p] = o
+		}
+		return out, nil
+	}
+	if from == "" || from == "end" {
+		return nil, nil
+	}
+	found, err := r.Lookup(r.ctx, topic, from, nil)
+	if err != nil {
+		return nil, failure{http.StatusBadRequest, err}
+	}
+	for _, p := range found.All {
+		out[p.Partition] = p.At
+	}
+	return out, nil
+}
+
+type recordPage struct {
+	Topic             string
+	Record            client.Record
+	Value, Kind       string
+	KeyText           string
+	Size              int
+	Cut               bool
+	Time              time.Time
+	Headers           []header
+	Newer, Older, Raw string
+	Asked             int64
+	Schema, Withheld  string
+}
+
+type header struct{ Name, Value string }
+
+func headersOf(rec *kgo.Record) (all []header) {
+	for _, h := range rec.Headers[:min(len(rec.Headers), maxHeaders)] {
+		v, _ := whole(h.Value[:min(len(h.Value), maxHeader)], len(h.Value) > maxHeader)
+		all = append(all, header{h.Key[:min(len(h.Key), maxHeader)], v})
+	}
+	return all
+}
+
+// record shows one record whole.
+func record(r *request) (view, error) {
+	partition, offset, err := place(r)
+	if err != nil {
+		return view{}, err
+	}
+	rec, err := r.Record(r.ctx, r.FormValue("name"), partition, offset)
+	if err != nil {
+		return view{}, err
+	}
+	d, err := r.decoder(r.ctx)
+	if err != nil {
+		return view{}, err
+	}
+	size := len(rec.Value)
+	d.record(rec)
+	r.Note(d.remark())
+	if wantsJSON(r.Request) {
+		return view{Data: client.NewRecord(rec)}, nil
+	}
+	p := recordPage{Topic: rec.Topic, Record: client.NewRecord(rec), Size: size, Time: rec.Timestamp, Asked: offset, Cut: len(rec.Value) > maxShown, Schema: r.FormValue("schema")}
+	p.Withheld = r.withheld(rec)[rec]
+	p.Value, p.Kind = whole(rec.Value[:min(len(rec.Value), maxShown)], p.Cut)
+	if rec.Key != nil {
+		p.KeyText, _ = whole(rec.Key[:min(len(rec.Key), maxShown)], false)
+	}
+	p.Headers = headersOf(rec)
+	if len(rec.Headers) > maxHeaders {
+		r.Note(fmt.Sprintf("These are the first %d of %s headers. chronik consume -o json prints all.", maxHeaders, count(len(rec.Headers))))
+	}
+	at := func(o int64) string {
+		return string(path("/record", "name", rec.Topic, "partition", partition, "offset", o, "schema", p.Schema))
+	}
+	// The offset before this one may have no record, because of compaction or a transaction's
+	// marker.
+	q := client.Newest{Topic: rec.Topic, Partitions: []int32{partition}, Before: map[int32]int64{partition: rec.Offset}, Most: 1, Within: time.Second, Bytes: neighbourBytes, Clip: 1}
+	if older, err := r.Newest(r.ctx, q); err == nil && len(older.Records) > 0 {
+		p.Older = at(older.Records[0].Offset)
+	}
+	if newer, err := r.Record(r.ctx, rec.Topic, partition, rec.Offset+1); err == nil {
+		p.Newer = at(newer.Offset)
+	}
+	p.Raw = string(path("/record/value", "name", rec.Topic, "partition", partition, "offset", rec.Offset))
+	return view{Title: fmt.Sprintf("%s %d · %d", visible(rec.Topic), partition, rec.Offset), Nav: "Topics", Data: p}, nil
+}
+
+func place(r *request) (partition int32, offset int64, err error) {
+	p, err1 := strconv.ParseInt(r.FormValue("partition"), 10, 32)
+	offset, err2 := strconv.ParseInt(r.FormValue("offset"), 10, 64)
+	if errors.Join(err1, err2) != nil || offset < 0 {
+		return 0, 0, badRequest("a record is named by its topic, partition and offset")
+	}
+	return int32(p), offset, nil
+}
+
+// whole returns a value for a page of its own: JSON over several lines, other text as it is, and
+// bytes as in hexdump.
+func whole(b []byte, cut bool) (text, kind string) {
+	if b == nil {
+		return "", "null"
+	}
+	if t, ok := client.Indent(b); ok && !cut {
+		return string(withLetters([]byte(t), false)), "JSON"
+	}
+	if _, kind := preview(b, cut); kind == "text" {
+		return strings.ToValidUTF8(string(withLetters(b, cut)), ""), "text"
+	}
+	return hex.Dump(b[:min(len(b), 64<<10)]), "bytes"
+}
+
+// download sends the value of a record as a file, so that no browser interprets it.
+func (c *Console) download(w http.ResponseWriter, hr *http.Request) {
+	c.with(w, hr, func(r *request) {
+		partition, offset, err := place(r)
+		if err != nil {
+			c.fail(w, r, err)
+			return
+		}
+		rec, err := r.Record(r.ctx, r.FormValue("name"), partition, offset)
+		if err != nil {
+			c.fail(w, r, err)
+			return
+		}
+		w.Header().Set("Content-Type", "application/octet-stream")
+		w.Header().Set("Content-Disposition", fmt.Sprintf("attachment; filename=%q", fmt.Sprintf("record-%d-%d", partition, rec.Offset)))
+		w.Header().Set("Content-Length", strconv.Itoa(len(rec.Value)))
+		_, _ = w.Write(rec.Value)
+	})
+}
+
+// writeRecord writes a record.
+func writeRecord(r *request) (string, error) {
+	t, err := r.oneTopic()
+	if err != nil {
+		return "", err
+	}
+	rec := &kgo.Record{Topic: t.Name, Partition: -1, Value: []byte(r.FormValue("value"))}
+	if !wantsJSON(r.Request) { // browsers send each end of a line as CR LF
+		rec.Value = []byte(strings.ReplaceAll(r.FormValue("value"), "\r\n", "\n"))
+	}
+	if r.FormValue("null") != "" {
+		rec.Value = nil
+	}
+	if k := r.FormValue("key"); k != "" {
+		rec.Key = []byte(k)
+	}
+	for line := range strings.Lines(r.FormValue("headers")) {
+		if line = strings.TrimRight(line, "\r\n"); line == "" {
+			continue
+		}
+		name, value, ok := strings.Cut(line, "=")
+		if !ok {
+			return "", badRequest("%q is not a header: write NAME=VALUE, one a line", visible(line))
+		}
+		rec.Headers = append(rec.Headers, kgo.RecordHeader{Key: strings.TrimSpace(name), Value: []byte(value)})
+	}
+	if text := r.FormValue("partition"); text != "" {
+		n, err := strconv.ParseInt(text, 10, 32)
+		if err != nil || n < 0 || int(n) >= t.Partitions {
+			return "", badRequest("%s has no partition %q", visible(t.Name), visible(text))
+		}
+		rec.Partition = int32(n)
+	}
+	if r.FormValue("encode") != "" {
+		if err := r.encode(rec); err != nil {
+			return "", err
+		}
+	}
+	byKey := kgo.StickyKeyPartitioner(nil)
+	cl, err := r.console.people.client(r.as(), kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(func(topic string) func(*kgo.Record, int) int {
+		p := byKey.ForTopic(topic)
+		return func(rec *kgo.Record, n int) int {
+			if rec.Partition >= 0 {
+				return int(rec.Partition)
+			}
+			return p.Partition(rec, n)
+		}
+	})))
+	if err != nil {
+		return "", err
+	}
+	defer cl.Close()
+	if err := cl.ProduceSync(r.ctx, rec).FirstErr(); err != nil {
+		return "", fmt.Errorf("the record was not written: %w", err)
+	}
+	return string(path("/topic", "name", t.Name)), nil
+}
+
+// still reports whether the person behind a request is still logged in, or has a certificate that
+// is accepted.
+func (c *Console) still(r *request) bool {
+	if r.user != "" {
+		return c.loggedIn(r.Request) == r.user
+	}
+	return r.visitor.Valid == nil || r.visitor.Valid()
+}
+
+// as returns the identity behind a request, for a client of its own.
+func (r *request) as() auth.Connection {
+	as := r.visitor.Connection
+	if r.user != "" {
+		as.User, as.Certificate = r.user, ""
+	}
+	return as
+}

@@ -1,0 +1,86 @@
+package console
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+// refused reports whether an error is for the lack of a permission.
+func refused(err error) bool {
+	return errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.GroupAuthorizationFailed) ||
+		errors.Is(err, kerr.ClusterAuthorizationFailed) || errors.Is(err, kerr.TransactionalIDAuthorizationFailed)
+}
+
+// needs has the operations that a page or a change needs, as chronik acl allow takes them. An empty
+// field stands for describe.
+type needs struct{ topic, group, cluster, transaction string }
+
+// pageNeeds has the needs by the path of a page, and changeNeeds by the path of a form. A page
+// that shows a change needs the same as its form.
+var (
+	pageNeeds = map[string]needs{
+		"/topic": {topic: "read"}, "/topic/follow": {topic: "read"}, "/record": {topic: "read"}, "/record/value": {topic: "read"},
+		"/topic/export": {topic: "read"}, "/topics": {}, "/moves": {},
+		"/topic/partitions": {topic: "describe,describe-configs"}, "/topic/settings": {topic: "describe,describe-configs"},
+		"/setting":  {topic: "describe,describe-configs", cluster: "describe-configs"},
+		"/settings": {cluster: "describe-configs"}, "/quotas": {cluster: "describe-configs"}, "/quota": {cluster: "describe-configs"},
+		"/access": {cluster: "describe,describe-configs"},
+	}
+	changeNeeds = map[string]needs{
+		"/topics": {topic: "create"}, "/topic/write": {topic: "write"}, "/topic/grow": {topic: "alter"},
+		"/topic/trim": {topic: "delete"}, "/topic/delete": {topic: "delete"},
+		"/setting/change": {topic: "describe,alter-configs", cluster: "alter-configs"},
+		"/group/offsets":  {topic: "read", group: "read"}, "/group/delete": {group: "delete"},
+		"/moves": {cluster: "alter-configs"}, "/moves/throttle": {topic: "alter-configs", cluster: "describe,alter-configs"},
+		"/moves/cancel": {cluster: "alter"}, "/node/drain": {cluster: "describe,alter-configs"}, "/node/remove": {cluster: "alter"},
+		"/access/user": {cluster: "alter"}, "/user/delete": {cluster: "alter"}, "/access/add": {cluster: "alter,describe-configs"},
+		"/access/remove": {cluster: "alter,describe-configs"}, "/access/mode": {cluster: "alter-configs"}, "/quota/change": {cluster: "alter-configs"},
+		"/transaction/abort": {transaction: "write"}, "/topic/replicas": {cluster: "alter"},
+	}
+)
+
+// refusal returns the problem for an error that is for the lack of a permission: it names the
+// permission, and the command that gives it.
+func (r *request) refusal(err error) problem {
+	n, ok := pageNeeds[r.URL.Path]
+	if !ok || r.Method == http.MethodPost {
+		n = changeNeeds[r.URL.Path]
+	}
+	topic, group := r.FormValue("name"), ""
+	if strings.HasPrefix(r.URL.Path, "/group") {
+		topic, group = r.FormValue("topic"), topic
+	} else if name, ok := strings.CutPrefix(r.FormValue("of"), "topic:"); ok {
+		topic = name
+	}
+	operations, flag, what := n.cluster, "--cluster", "the cluster"
+	on := func(needed, kind, noun, name, unknown string) {
+		operations, flag, what = needed, "--"+kind+" "+quote(cmp.Or(name, unknown)), noun+" "+name
+		if name == "" {
+			what = "a " + noun
+		}
+	}
+	switch {
+	case errors.Is(err, kerr.TopicAuthorizationFailed), r.URL.Path == "/topic/write": // also for a producer id
+		on(n.topic, "topic", "topic", topic, "TOPIC")
+	case errors.Is(err, kerr.GroupAuthorizationFailed):
+		on(n.group, "group", "group", group, "GROUP")
+	case errors.Is(err, kerr.TransactionalIDAuthorizationFailed):
+		on(n.transaction, "transactional-id", "transactional id", r.FormValue("id"), "ID")
+	case errors.As(err, new(client.SuperOnly)): // no ACL helps
+		return problem{Error: sentence(err)}
+	}
+	operations = cmp.Or(operations, "describe")
+	as := r.as()
+	return problem{
+		Error:   "This needs the permission " + strings.ReplaceAll(operations, ",", " and ") + " on " + what + ".",
+		Help:    "An administrator can give it, unless an ACL denies it:",
+		Command: "chronik acl allow " + quote(cmp.Or(as.User, as.Certificate, auth.Anonymous.Name())) + " " + operations + " " + flag,
+	}
+}

@@ -1,0 +1,59 @@
+package console
+
+import (
+	"fmt"
+	"html"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/google/uuid"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/schema/catalog"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+func TestSubjectsAreShownAndEncodeWhatIsWritten(t *testing.T) {
+	s := serve(t)
+	want := func(path string, parts ...string) {
+		t.Helper()
+		body := html.UnescapeString(s.page(path))
+		for _, part := range parts {
+			if !strings.Contains(body, part) {
+				t.Errorf("%s lacks %q:\n%s", path, part, body)
+			}
+		}
+	}
+	s.topic("t", 1)
+	s.topic(client.SchemasTopic, 1)
+	want("/schemas", "No schema is registered")
+	guid := uuid.New()
+	for _, v := range []*catalog.Version{
+		{Subject: "t-value", Version: 1, ID: 1, Text: strings.Replace(personSchema, "long", "int", 1)},
+		{Subject: "t-value", Version: 2, ID: 2, Text: personSchema, References: []catalog.Reference{{Name: "k", Subject: "t-key", Version: 1}}},
+		{Subject: "t-key", Version: 1, ID: 3, Text: `"long"`, GUID: guid.String()},
+		{Subject: ":.c:other", Version: 1, ID: 2, Text: `"null"`},
+	} {
+		r := catalog.Put(v)
+		s.write(&kgo.Record{Topic: client.SchemasTopic, Key: r.Key, Value: r.Value})
+	}
+	want("/schemas", "t-key", "BACKWARD")
+	want("/schema?name=t-value", `"type": "int"</del>`, `"type": "long"</ins>`, "t-key, version 1")
+	form := url.Values{"key": {"987654321"}, "value": {`{"name": "ann"}`}, "encode": {"1"}}
+	if status, body := s.ask("POST", "/topic/write?name=t", form); status != 400 || !strings.Contains(body, "id: the field is missing") {
+		t.Errorf("a value that does not fit: %d\n%s", status, body)
+	}
+	form.Set("value", `{"name": "ann", "id": 4711}`)
+	s.ask("POST", "/topic/write?name=t", form)
+	s.write(&kgo.Record{Topic: "t", Key: []byte{0x7f}, Headers: []kgo.RecordHeader{{Key: "__key_schema_id", Value: append([]byte{1}, guid[:]...)}}})
+	want("/record/value?name=t&partition=0&offset=0", "\x00\x00\x00\x00\x02"+string(annAvro))
+	want("/topic?name=t", `"key">987654321`, `"key">-64`, `{"id":4711,"name":"ann"}`)
+}
+
+func TestDifferencesKeepCommonLines(t *testing.T) {
+	const want = "[{ a} {- b} { c} {+ x} { d,} {+ y} { e}]"
+	if got := fmt.Sprint(diff(strings.Fields("a b c d e"), strings.Fields("a c x d, y e"))); got != want {
+		t.Errorf("%s, and not %s", got, want)
+	}
+}

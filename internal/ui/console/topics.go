@@ -1,0 +1,169 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+// perPage is how many rows a page has.
+const perPage = 100
+
+// pager says which rows of a list a page shows.
+type pager struct {
+	Find           string
+	All, From, To  int // From counts from 1
+	Before, Behind string
+	costly         bool // more rows than a page's were measured, so the page is not kept up to date
+}
+
+// named returns the rows whose name contains the parameter find.
+func named[T any](r *request, rows []T, name func(T) string) []T {
+	find := strings.ToLower(strings.TrimSpace(r.FormValue("find")))
+	if find == "" {
+		return rows
+	}
+	return slices.DeleteFunc(slices.Clone(rows), func(row T) bool { return !strings.Contains(strings.ToLower(name(row)), find) })
+}
+
+// namesOf returns the name of each row.
+func namesOf[T any](rows []T, name func(T) string) (names []string) {
+	for _, row := range rows {
+		names = append(names, name(row))
+	}
+	return names
+}
+
+// paged returns the rows that a request asks for: those whose name contains the parameter find,
+// from the parameter from on.
+func paged[T any](r *request, rows []T, name func(T) string) ([]T, pager) {
+	p := pager{Find: strings.TrimSpace(r.FormValue("find"))}
+	rows = named(r, rows, name)
+	from, _ := strconv.Atoi(r.FormValue("from"))
+	from = min(max(from, 0), max(len(rows)-1, 0)) / perPage * perPage
+	to := min(from+perPage, len(rows))
+	p.All, p.From, p.To = len(rows), from+1, to
+	link := func(at int) string {
+		q := r.URL.Query()
+		q.Set("from", strconv.Itoa(at))
+		return r.URL.Path + "?" + q.Encode()
+	}
+	if from > 0 {
+		p.Before = link(from - perPage)
+	}
+	if to < len(rows) {
+		p.Behind = link(to)
+	}
+	return rows[from:to], p
+}
+
+type topicsPage struct {
+	pager
+	Topics   []topicRow
+	Internal bool
+}
+
+type topicRow struct {
+	client.Topic
+	client.Totals
+	client.Marks
+}
+
+var topicColumns = columns[topicRow]{
+	"name":       by(func(x topicRow) string { return x.Name }),
+	"partitions": by(func(x topicRow) int { return x.Partitions }),
+	"replicas":   by(func(x topicRow) int { return x.Replication }),
+	"records":    by(func(x topicRow) int64 { return x.Records }),
+	"size":       by(func(x topicRow) int64 { return x.Bytes }),
+}
+
+// topics lists the topics.
+func topics(r *request) (view, error) {
+	internal := r.FormValue("internal") != ""
+	all, err := r.Topics(r.ctx, internal)
+	if err != nil {
+		return view{}, err
+	}
+	if wantsJSON(r.Request) {
+		return view{Data: all}, nil
+	}
+	rows := make([]topicRow, len(all))
+	for i, t := range all {
+		rows[i].Topic = t
+	}
+	p, name := topicsPage{Internal: internal}, func(t topicRow) string { return t.Name }
+	p.Topics, p.pager = measured(r, rows, name, topicColumns, func(rows []topicRow) {
+		totals := r.Totals(r.ctx, namesOf(rows, name))
+		for i := range rows {
+			rows[i].Totals = totals[rows[i].Name]
+		}
+	}, "records", "size")
+	marks := r.MarksOf(r.ctx, namesOf(p.Topics, name)...)
+	for i, t := range p.Topics {
+		p.Topics[i].Marks = marks[t.Name]
+	}
+	return view{Title: "Topics", Nav: "Topics", Live: !p.costly, Data: p}, nil
+}
+
+// createTopic makes a topic, and goes to its records.
+func createTopic(r *request) (string, error) {
+	name := strings.TrimSpace(r.FormValue("name"))
+	partitions, err1 := countOrDefault(r, "partitions", 32)
+	replicas, err2 := countOrDefault(r, "replicas", 16)
+	configs, err3 := newConfigs(r)
+	if err := cmp.Or(err1, err2, err3); err != nil {
+		return "", failure{http.StatusBadRequest, err}
+	}
+	made, err := r.Admin.CreateTopics(r.ctx, int32(partitions), int16(replicas), configs, name)
+	if err != nil {
+		return "", err
+	}
+	for _, t := range made {
+		if t.Err != nil {
+			if err = client.Refusal(t.Err, t.ErrMessage); !kerr.IsRetriable(t.Err) {
+				err = failure{http.StatusBadRequest, err}
+			}
+			return "", err
+		}
+	}
+	return string(path("/topic", "name", name)), nil
+}
+
+// countOrDefault reads a positive number of so many bits from a form, and -1 from an empty field.
+func countOrDefault(r *request, field string, bits int) (int64, error) {
+	text := strings.TrimSpace(r.FormValue(field))
+	if text == "" {
+		return -1, nil
+	}
+	n, err := strconv.ParseInt(text, 10, bits)
+	if err != nil || n < 1 {
+		return 0, fmt.Errorf("%q is not a number of %s", text, field)
+	}
+	return n, nil
+}
+
+// newConfigs reads the configs of a new topic from its form.
+func newConfigs(r *request) (map[string]*string, error) {
+	configs, policy := map[string]*string{}, "compact"
+	switch keep := strings.TrimSpace(r.FormValue("retention")); {
+	case keep == "":
+	case keep == "-1" || strings.EqualFold(strings.ReplaceAll(keep, " ", ""), "forever"):
+		configs["retention.ms"] = new("-1")
+	case strings.Trim(keep, "0123456789") == "": // it would be milliseconds
+		return nil, fmt.Errorf("the retention needs a unit, as in %sd or %[1]sh", keep)
+	default:
+		configs["retention.ms"], policy = &keep, "compact,delete"
+	}
+	if r.FormValue("compact") != "" {
+		configs["cleanup.policy"] = &policy
+	}
+	return configs, r.FromTyped(config.Topics, configs)
+}

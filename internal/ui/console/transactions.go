@@ -1,0 +1,115 @@
+package console
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+type transactionsPage struct {
+	pager
+	Transactions []transactionRow
+	All          bool
+}
+
+type transactionRow struct {
+	client.Transaction
+	Since      string
+	Partitions int
+}
+
+func allTransactions() *kmsg.ListTransactionsRequest {
+	req := kmsg.NewPtrListTransactionsRequest()
+	req.DurationFilterMillis = -1
+	return req
+}
+
+func inZone(text string, zone *time.Location) string {
+	t, err := time.Parse(time.RFC3339, text)
+	if err != nil {
+		return text
+	}
+	return t.In(zone).Format("2006-01-02 15:04:05")
+}
+
+func open(state string) bool {
+	return state == "Ongoing" || state == "PrepareCommit" || state == "PrepareAbort"
+}
+
+var transactionColumns = columns[client.Transaction]{
+	"id":       by(func(x client.Transaction) string { return x.ID }),
+	"state":    by(func(x client.Transaction) string { return x.State }),
+	"producer": by(func(x client.Transaction) int64 { return x.ProducerID }),
+}
+
+// transactions lists the open transactions, or all transactional ids.
+func transactions(r *request) (view, error) {
+	all, err := r.Transactions(r.ctx, allTransactions())
+	if err != nil {
+		if len(all) == 0 {
+			return view{}, err
+		}
+		r.Note(sentence(err))
+	}
+	if wantsJSON(r.Request) {
+		return view{Data: all}, nil
+	}
+	p := transactionsPage{All: r.FormValue("all") != ""}
+	rows := all
+	if !p.All {
+		rows = nil
+		for _, t := range all {
+			if open(t.State) {
+				rows = append(rows, t)
+			}
+		}
+	}
+	transactionColumns.sort(r, rows)
+	shown, pages := paged(r, rows, func(t client.Transaction) string { return t.ID })
+	p.pager = pages
+	for _, t := range shown {
+		row := transactionRow{Transaction: t, Since: "–"}
+		if open(t.State) {
+			if d, err := r.DescribeTransaction(r.ctx, t.ID); err == nil {
+				row.Partitions = len(d.Partitions)
+				if d.Started != nil {
+					row.Since = inZone(*d.Started, r.zone)
+				}
+			}
+		}
+		p.Transactions = append(p.Transactions, row)
+	}
+	return view{Title: "Transactions", Nav: "Transactions", Live: true, Data: p}, nil
+}
+
+func planAbort(r *request) (view, error) {
+	id := r.FormValue("id")
+	d, err := r.DescribeTransaction(r.ctx, id)
+	if err != nil {
+		return view{}, err
+	}
+	p := plan{What: fmt.Sprintf("The open transaction of %s is aborted. Its producer can't write any more until it starts again.", visible(id)), Button: "Abort it",
+		Fields: [][2]string{{"id", id}, {"seen", seen(d)}}, Command: "chronik txn abort " + quote(id), Back: "/transactions", Head: []string{"Topic", "Partition#"}}
+	for _, x := range d.Partitions[:min(len(d.Partitions), perPage)] {
+		p.Rows = append(p.Rows, []string{x.Topic, count(x.Partition)})
+	}
+	if !open(d.State) {
+		p.Blocked = "It has no open transaction."
+	}
+	return confirmView("Abort a transaction", "Transactions", p), nil
+}
+
+func abort(r *request) (string, error) {
+	id := r.PostFormValue("id")
+	d, err := r.DescribeTransaction(r.ctx, id)
+	if err != nil {
+		return "", err
+	}
+	if seen(d) != r.PostFormValue("seen") {
+		return "", errChanged
+	}
+	return "/transactions", r.Fence(r.ctx, id)
+}

@@ -1,0 +1,119 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+func clusterCommand() *cobra.Command {
+	o := &options{}
+	cmd := connected(&cobra.Command{Use: "cluster", Short: "Show a cluster's state, empty and remove nodes, or run a cluster on this machine"}, o)
+	cmd.AddCommand(clusterStatus(o), clusterAudit(o), clusterRestartReady(o), clusterDrain(o), clusterRemove(o), withUnclean(o, clusterElect(o)), clusterBalance(o), clusterExplain(o))
+	cmd.AddCommand(clusterAbandonDisk(o))
+	return cmd
+}
+
+// refuseOneAddress returns client.ErrOneAddress if the cluster shows several nodes as one.
+func refuseOneAddress(ctx context.Context, c *client.Cluster) error {
+	nodes, err := c.Nodes(ctx)
+	if err != nil || len(nodes) > 1 {
+		return err
+	}
+	o, err := c.Overview(ctx)
+	if err == nil && o.OneAddress() {
+		return client.ErrOneAddress
+	}
+	return err
+}
+
+func clusterRemove(o *options) *cobra.Command {
+	var do consent
+	cmd := &cobra.Command{Use: "remove NODE", Short: "Remove a stopped node from the cluster for good", Args: cobra.ExactArgs(1),
+		Long: "Remove a stopped node from the cluster for good. It must not hold partitions: move them to other nodes first (chronik reassign). " +
+			"The cluster will refuse the node's data directory from then on. Its node id can be used again, with an empty directory. " + consentHelp,
+		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			id, err := parseNode(args[0])
+			if err != nil {
+				return err
+			}
+			if !s.mayAct(&do) {
+				return s.showRemove(ctx, id)
+			}
+			if err := s.Remove(ctx, id); err != nil {
+				return err
+			}
+			fmt.Fprintf(s.errs, "node %d was removed from the cluster\n", id)
+			return nil
+		})}
+	do.flag(cmd.Flags())
+	return cmd
+}
+
+// removeRow is a node that would be removed.
+type removeRow struct {
+	Node     int32 `json:"node"`
+	Replicas int   `json:"replicas"`
+}
+
+func (s *session) showRemove(ctx context.Context, id int32) error {
+	topics, err := s.Admin.ListTopicsWithInternal(ctx)
+	if err != nil {
+		return err
+	}
+	row := removeRow{Node: id}
+	topics.EachPartition(func(p kadm.PartitionDetail) {
+		if slices.Contains(p.Replicas, id) {
+			row.Replicas++
+		}
+	})
+	return errors.Join(s.print(row, func() {
+		s.table("NODE REPLICAS", [][]string{{fmt.Sprint(row.Node), fmt.Sprint(row.Replicas)}})
+	}), errNotExecuted)
+}
+
+func clusterElect(o *options) *cobra.Command {
+	return &cobra.Command{Use: "elect [TOPIC...]", Short: "Give leaderships back to the preferred leaders",
+		Long: "Give the leadership of each partition to its preferred leader, the first of its replicas. Without topics, this applies to all partitions.",
+		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
+			var set kadm.TopicsSet
+			if len(names) > 0 {
+				topics, err := s.Admin.ListTopicsWithInternal(ctx, names...)
+				if err != nil {
+					return err
+				}
+				set = kadm.TopicsSet{}
+				for _, t := range topics.Sorted() {
+					if t.Err != nil {
+						return fmt.Errorf("%s: %w", t.Topic, t.Err)
+					}
+					set.Add(t.Topic, t.Partitions.Numbers()...)
+				}
+			}
+			all, err := s.Admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, set)
+			if err != nil {
+				return err
+			}
+			moved := 0
+			var errs []error
+			for topic, parts := range all {
+				for p, r := range parts {
+					switch {
+					case r.Err == nil:
+						moved++
+					case !errors.Is(r.Err, kerr.ElectionNotNeeded):
+						errs = append(errs, fmt.Errorf("%s-%d: %w", topic, p, client.Refusal(r.Err, r.ErrMessage)))
+					}
+				}
+			}
+			fmt.Fprintf(s.errs, "%d leaderships moved\n", moved)
+			return errors.Join(errs...)
+		})}
+}

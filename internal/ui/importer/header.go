@@ -1,0 +1,108 @@
+package importer
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// figure matches numbers, amounts, dates, times, UUIDs and mail addresses: data, and seldom names.
+var figure = regexp.MustCompile(`^(?:[-+$€£]?\d[\d.,:/ TZ+-]*[%€]?|[[:xdigit:]-]{36}|\S+@\S+\.\w+)$`)
+
+func isFigure(cell string) bool { return figure.MatchString(strings.TrimSpace(cell)) }
+
+// numberedRow is a row with the number of its first line.
+type numberedRow struct {
+	cells []string
+	line  int
+}
+
+// rowsBelow returns the first rows of a sample that have content and begin after a line. like is
+// the reader of the table.
+func rowsBelow(sample []byte, like *cellReader, line int) (rows []numberedRow) {
+	in := &cellReader{in: bufio.NewReader(bytes.NewReader(sample)), separator: like.separator, trim: like.trim, most: MaxRecord}
+	for len(rows) < 2*sampleLines {
+		cells, at, err := in.row()
+		if err != nil {
+			break
+		}
+		if at > line && filled(cells) > 0 {
+			rows = append(rows, numberedRow{cells, at})
+		}
+	}
+	return rows
+}
+
+// headerDoubt says why a row may not have the names of the columns, or returns "". A row that has
+// figures may still be a header, such as one of years.
+func headerDoubt(header []string, below []numberedRow) string {
+	hasFigures := slices.ContainsFunc(header, isFigure)
+	for i := 0; i+1 < len(below); i++ {
+		row, next := below[i].cells, below[i+1].cells
+		names := !slices.ContainsFunc(row, isFigure) && filled(row) >= max(filled(header), filled(next))
+		wider := filled(row) > filled(header) && filled(header[:1]) > 0 // a column of labels may have no name
+		if names && (wider || (i == 0 || hasFigures) && headsFigures(below[i+1:])) {
+			return fmt.Sprintf("it looks like a title: if line %d has the names, give --header-line %[1]d", below[i].line)
+		}
+	}
+	for i, cell := range header {
+		repeated := func(r numberedRow) bool {
+			return i < len(r.cells) && r.cells[i] == cell && !slices.Equal(r.cells, header)
+		}
+		if isFigure(cell) || strings.TrimSpace(cell) != "" && slices.ContainsFunc(below, repeated) {
+			return fmt.Sprintf("%q looks like data: if the table has no header, give the names with --columns", cell)
+		}
+	}
+	return ""
+}
+
+// headsFigures reports whether all rows have figures, so that a row without any stands out.
+func headsFigures(rows []numberedRow) bool {
+	return !slices.ContainsFunc(rows, func(r numberedRow) bool { return !slices.ContainsFunc(r.cells, isFigure) })
+}
+
+// header takes a row for the names of the columns, and tells the user if that is in doubt.
+func (w *Reader) header(t *table, row numberedRow, below []numberedRow) error {
+	if doubt := headerDoubt(row.cells, below); doubt != "" {
+		if w.Careful {
+			return fmt.Errorf("%s. If this line has the names, give --header-line %d", doubt, row.line)
+		}
+		w.Note(fmt.Sprintf("line %d is taken for the names of the columns, but %s", row.line, doubt))
+	}
+	return t.name(row.cells, &w.Options)
+}
+
+var reformatted = regexp.MustCompile(`^\d+[.,](?:0|\d+[eE]\+\d+)$`)
+
+var summary = regexp.MustCompile(`(?i)^\s*(?:(?:grand |sub)?totals?:?|sum|\(\d+ rows?(?: affected)?\))\s*$`)
+
+// inspectRow notes what is probably not meant in a row of data, once for each kind.
+func (w *Reader) inspectRow(t *table, row []string, line int) {
+	note := func(applies bool, text string) {
+		if applies && !slices.Contains(t.noted, text) {
+			t.noted = append(t.noted, text)
+			w.Note(fmt.Sprintf("line %d %s", line, text))
+		}
+	}
+	padded := func(cell string) bool { return cell != strings.TrimSpace(cell) }
+	switch {
+	case w.Trim:
+	case slices.ContainsFunc(row, spaceBeforeQuote):
+		note(true, "has a space before a quote, so the quote is text and holds no cell together: with --trim it does")
+	case t.key >= 0 && t.key < len(row) && padded(row[t.key]):
+		note(true, "has spaces around its key, which are kept: --trim removes them")
+	default:
+		note(slices.ContainsFunc(row, padded), "has spaces around a cell, which are kept: --trim removes them")
+	}
+	note(slices.Equal(row, t.columns), "repeats the names of the columns, and becomes a record: give each table a --file of its own")
+	note(t.key >= 0 && t.key < len(row) && reformatted.MatchString(row[t.key]), "has a key like 12.0 or 1.2E+15, which is kept: if a spreadsheet has changed it, save the column as text")
+	note(summary.MatchString(row[0]), "looks like a total, and becomes a record: remove it if it is none")
+	note(len(row) < len(t.columns), "has fewer cells than there are columns: the others count as empty")
+}
+
+func spaceBeforeQuote(cell string) bool {
+	return !strings.HasPrefix(cell, `"`) && strings.HasPrefix(strings.TrimSpace(cell), `"`)
+}

@@ -1,0 +1,188 @@
+// Package importer reads records from files as people and their programs save them: lines, tables and
+// JSON. Its messages name the flags of chronik produce.
+//
+// Scripts rely on the bytes that an input gives. So where an input is probably meant otherwise than
+// it is read, a note names the cause and the flag, and only that flag changes the records.
+package importer
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// MaxRecord is the size of the largest line, row or object, in bytes.
+const MaxRecord = 16 << 20
+
+// The values of Options.Format.
+const (
+	Lines   = "lines"
+	CSV     = "csv"
+	JSON    = "json"    // whole records, as chronik consume or kcat prints them
+	Objects = "objects" // JSON values, one after another or in an array
+)
+
+// Options are the flags of chronik produce that say how the input is read.
+type Options struct {
+	Files                 []string
+	Format, Encoding      string
+	Key, KeySeparator     string
+	Whole, Null, Raw      bool
+	CRLF, SkipBlank       bool
+	Columns               []string
+	CellSeparator         string
+	HeaderLine            int // from 1; 0 finds it
+	Trim                  bool
+	KeyColumn, TimeColumn string
+	TimeFormat            string
+	Skip                  int
+	// Careful makes it an error instead of a note if a table's header is in doubt.
+	Careful bool
+}
+
+// Check completes the options, and refuses those that contradict each other.
+func (o *Options) Check() error {
+	o.Format, o.Encoding = strings.ToLower(o.Format), strings.ToLower(o.Encoding)
+	if (o.KeyColumn != "" || o.TimeColumn != "") && (o.Format == Lines || o.Format == JSON) {
+		o.Format = Objects
+	}
+	switch {
+	case !slices.Contains([]string{Lines, CSV, JSON, Objects}, o.Format):
+		return fmt.Errorf("--input is lines, csv, objects or json, not %q", o.Format)
+	case o.Encoding != Auto && codePage(o.Encoding) == nil:
+		return fmt.Errorf("--encoding %q is unknown: the usual ones are %s", o.Encoding, strings.Join(Encodings, ", "))
+	case o.Encoding != Auto && (o.Raw || o.Whole):
+		return errors.New("--encoding is for text: leave it out with --raw and --whole")
+	case (o.Format == CSV || o.Format == Objects) && (o.KeySeparator != "" || o.Whole || o.Raw):
+		return errors.New("tables and objects have fields: leave out --key-separator, --whole and --raw, and name the key with --key-column")
+	case o.Format != CSV && (o.Columns != nil || o.CellSeparator != "" || o.HeaderLine != 0 || o.Trim):
+		return errors.New("--columns, --cell-separator, --header-line and --trim need --input csv")
+	case len(o.CellSeparator) > 1 || o.CellSeparator >= "\x80" || strings.ContainsAny(o.CellSeparator, "\"\r\n"):
+		return errors.New("--cell-separator is one ASCII character, and no quote or line end")
+	case (o.Format == CSV || o.Format == JSON) && (o.CRLF || o.SkipBlank):
+		return errors.New("--crlf and --skip-blank are for lines")
+	case o.KeyColumn != "" && o.Key != "":
+		return errors.New("give either --key or --key-column")
+	case o.TimeFormat != "" && o.TimeColumn == "":
+		return errors.New("--time-format needs --time-column")
+	case o.Skip < 0:
+		return errors.New("--skip is a number of records")
+	case o.HeaderLine < 0:
+		return errors.New("--header-line is the number of a line, from 1")
+	case o.Whole && len(o.Files) == 0:
+		return errors.New("--whole needs files: name them with --file")
+	case o.Format == JSON && (o.Key != "" || o.KeySeparator != "" || o.Whole || o.Null || o.Raw):
+		return errors.New("--input json defines each record: leave out --key, --key-separator, --whole, --null and --raw")
+	}
+	_, err := timeReader(o.TimeFormat, time.Local)
+	return err
+}
+
+// Reader reads the input that checked options describe.
+type Reader struct {
+	Options
+	// Note takes remarks about the input. It may be called again with the same one.
+	Note func(string)
+	// Send takes each record and owns it. Its error ends the reading. It also gets the records that
+	// Skip leaves out, which may be nil.
+	Send func(*kgo.Record) error
+
+	sent     int
+	readTime func(string) (time.Time, error)
+}
+
+func (w *Reader) send(r *kgo.Record) error {
+	w.sent++
+	return w.Send(r)
+}
+
+// ReadAll sends the records of the files, or of standard input if there are none.
+func (w *Reader) ReadAll(stdin io.Reader) (err error) {
+	if w.readTime, err = timeReader(w.TimeFormat, time.Local); err != nil {
+		return err
+	}
+	if len(w.Files) == 0 {
+		return w.read(stdin)
+	}
+	for _, name := range w.Files {
+		if err := w.file(name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *Reader) file(name string) error {
+	f, err := os.Open(name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if !w.Whole {
+		if err := w.read(f); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		return nil
+	}
+	value, err := io.ReadAll(io.LimitReader(f, MaxRecord+1))
+	if err != nil {
+		return err
+	}
+	if len(value) > MaxRecord {
+		return fmt.Errorf("%s is too large for a record: the limit is %d bytes", name, MaxRecord)
+	}
+	return w.send(&kgo.Record{Key: w.key(), Value: w.orNull(value)})
+}
+
+// stickyReader repeats its first error. Looking ahead in a bufio.Reader uses an error up, and a
+// connection that was reset reports the end of the input afterwards.
+type stickyReader struct {
+	in  io.Reader
+	err error
+}
+
+// Read implements io.Reader.
+func (s *stickyReader) Read(p []byte) (n int, err error) {
+	if s.err == nil {
+		n, s.err = s.in.Read(p)
+	}
+	return n, s.err
+}
+
+// read sends the records of a text.
+func (w *Reader) read(r io.Reader) error {
+	r = &stickyReader{in: r}
+	if !w.Raw {
+		r = w.decoded(r)
+	}
+	switch w.Format {
+	case JSON:
+		return w.values(r, printed, "record %d is not as chronik consume -o json prints it: %w")
+	case Objects:
+		return w.values(r, w.object, "object %d: %w")
+	case CSV:
+		return w.rows(r)
+	}
+	return w.lines(r)
+}
+
+func (w *Reader) key() []byte {
+	if w.Key == "" {
+		return nil
+	}
+	return []byte(w.Key)
+}
+
+// orNull returns nil for an empty key or value if --null asks for it.
+func (w *Reader) orNull(b []byte) []byte {
+	if w.Null && len(b) == 0 {
+		return nil
+	}
+	return b
+}

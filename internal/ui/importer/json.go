@@ -1,0 +1,182 @@
+package importer
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+// maxJSON bounds the text of one JSON value, in bytes. An escaped byte of a record takes six.
+const maxJSON = 7 * MaxRecord
+
+// values sends a record for each JSON value of a text, or for each element if the value is an
+// array. explain is the format of an error, for the value's number and the cause.
+func (w *Reader) values(r io.Reader, convert func(json.RawMessage) (*kgo.Record, error), explain string) error {
+	limited := &io.LimitedReader{R: r}
+	in, inArray := json.NewDecoder(limited), false
+	for n := 1; ; {
+		limited.N = maxJSON
+		var raw json.RawMessage
+		var err error
+		more, next := in.More(), []byte{0}
+		_, _ = in.Buffered().Read(next) // More has passed the white space
+		if inArray && !more || !inArray && next[0] == '[' {
+			if _, err = in.Token(); err == nil {
+				inArray = !inArray
+				continue
+			}
+		} else {
+			err = in.Decode(&raw)
+		}
+		var rec *kgo.Record
+		switch {
+		case limited.N == 0:
+			err = errors.New("it is too large for a record")
+		case errors.Is(err, io.EOF) && inArray:
+			err = errors.New("the array does not end")
+		case errors.Is(err, io.EOF):
+			return nil
+		case err == nil && w.sent >= w.Skip:
+			rec, err = convert(raw)
+		}
+		if _, bad := errors.AsType[*json.SyntaxError](err); bad && n == 1 {
+			err = fmt.Errorf("it is no JSON (%w): for a table, give --input csv", err)
+		}
+		if err != nil {
+			return fmt.Errorf(explain, n, err)
+		}
+		if err := w.send(rec); err != nil {
+			return err
+		}
+		n++
+	}
+}
+
+// object returns a record with a JSON value, which is put on one line if it has several.
+func (w *Reader) object(raw json.RawMessage) (*kgo.Record, error) {
+	rec := &kgo.Record{Key: w.key(), Value: raw}
+	var short bytes.Buffer
+	if bytes.ContainsAny(raw, "\r\n") && json.Compact(&short, raw) == nil {
+		rec.Value = short.Bytes()
+	}
+	if w.KeyColumn != "" {
+		key, err := field(rec.Value, w.KeyColumn)
+		if err != nil {
+			return nil, fmt.Errorf("--key-column: %w", err)
+		}
+		rec.Key = w.orNull(key)
+	}
+	if w.TimeColumn != "" {
+		at, err := field(raw, w.TimeColumn)
+		if err == nil {
+			rec.Timestamp, err = w.timeOf(string(at))
+		}
+		if err != nil {
+			return nil, fmt.Errorf("--time-column: %w", err)
+		}
+	}
+	return rec, nil
+}
+
+// field returns the content of a field, whose name may be a path such as customer.id.
+func field(object json.RawMessage, name string) ([]byte, error) {
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(object, &fields) != nil {
+		return nil, fmt.Errorf("%.40s is no JSON object with a field %q (for a table, give --input csv)", object, name)
+	}
+	if raw, ok := fields[name]; ok {
+		return content(raw), nil
+	}
+	if outer, inner, ok := strings.Cut(name, "."); ok && fields[outer] != nil {
+		return field(fields[outer], inner)
+	}
+	return nil, fmt.Errorf("there is no field %q; the fields are %.200s", name, strings.Join(slices.Sorted(maps.Keys(fields)), ", "))
+}
+
+// content returns the bytes of a valid JSON string, nil for null, and other values as they are.
+// kcat writes binary bytes into strings unescaped, and package json would replace those.
+func content(raw json.RawMessage) []byte {
+	if len(raw) == 0 || string(raw) == "null" {
+		return nil
+	}
+	if raw[0] != '"' {
+		return raw
+	}
+	out := []byte{}
+	for rest := raw[1 : len(raw)-1]; len(rest) > 0; {
+		n := slices.IndexFunc(rest, func(c byte) bool { return c >= utf8.RuneSelf })
+		if n == 0 {
+			out, rest = append(out, rest[0]), rest[1:]
+			continue
+		} else if n < 0 {
+			n = len(rest)
+		}
+		var ascii string
+		_ = json.Unmarshal(slices.Concat(raw[:1], rest[:n], raw[:1]), &ascii) // no escape is cut
+		out, rest = append(out, ascii...), rest[n:]
+	}
+	return out
+}
+
+// printed returns a record that chronik consume -o json or kcat -J has printed.
+func printed(raw json.RawMessage) (*kgo.Record, error) {
+	var own client.RecordInput
+	in := json.NewDecoder(bytes.NewReader(raw))
+	in.DisallowUnknownFields() // a misspelt "value" must not become a tombstone
+	err := in.Decode(&own)
+	if err == nil {
+		return own.ToProduce()
+	}
+	if k, ok := asKcat(raw); ok {
+		return k.record()
+	}
+	if err.Error() == `json: unknown field "key"` { // as rpk prints headers
+		return nil, fmt.Errorf(`%w: a header has "name" and "value"`, err)
+	}
+	return nil, fmt.Errorf("%w (to write each object as a value, give --input objects)", err)
+}
+
+// kcatRecord is a line of kcat -J.
+type kcatRecord struct {
+	Topic        *string
+	Offset, TS   *int64
+	Partition    int32
+	Key, Payload json.RawMessage
+	Headers      []json.RawMessage // names and values in turn
+	KeyError     string            `json:"key_error"`
+	PayloadError string            `json:"payload_error"`
+}
+
+func asKcat(raw []byte) (k kcatRecord, ok bool) {
+	err := json.Unmarshal(raw, &k)
+	return k, err == nil && k.Topic != nil && k.Offset != nil && k.Payload != nil
+}
+
+func (k kcatRecord) record() (*kgo.Record, error) {
+	if cause := cmp.Or(k.KeyError, k.PayloadError); cause != "" {
+		return nil, fmt.Errorf("kcat could not decode it (%.200q): run kcat without -s", cause)
+	}
+	rec := &kgo.Record{Partition: k.Partition, Key: content(k.Key), Value: content(k.Payload)}
+	if k.TS != nil {
+		rec.Timestamp = time.UnixMilli(*k.TS)
+	}
+	for h := range slices.Chunk(k.Headers, 2) {
+		if len(h) < 2 || h[0][0] != '"' {
+			return nil, errors.New("its headers are not names and values in turn, as kcat prints them")
+		}
+		rec.Headers = append(rec.Headers, kgo.RecordHeader{Key: string(content(h[0])), Value: content(h[1])})
+	}
+	return rec, nil
+}
