@@ -135,8 +135,7 @@ var folders = []folder{
 		"client":   nil,
 		"importer": {"client"},
 		"console":  {"client", "search"},
-		"ctl":      {"client", "importer", "profile", "search"},
-		"cli":      {"client", "console", "ctl"},
+		"cli":      {"client", "console", "importer", "profile", "search"},
 	}},
 }
 

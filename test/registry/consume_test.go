@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/internal/ui/ctl"
+	"github.com/chronik-go/chronik/internal/ui/cli"
 )
 
 // consumed writes a value to the new topic t, and returns what chronik consume prints.
@@ -18,7 +18,7 @@ func (s site) consumed(value string, flags ...string) string {
 	s.must(s.Client.ProduceSync(s.t.Context(), &kgo.Record{Topic: "t", Value: []byte(value)}).FirstErr())
 	var out strings.Builder
 	cmd := &cobra.Command{}
-	cmd.AddCommand(ctl.Commands()...)
+	cmd.AddCommand(cli.Commands()...)
 	cmd.SetOut(&out)
 	cmd.SetErr(io.Discard)
 	cmd.SetArgs(append([]string{"consume", "t", "-e", "-b", s.nodes[0].KafkaAddr()}, flags...))

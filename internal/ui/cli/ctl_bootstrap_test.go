@@ -11,8 +11,6 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/chronik-go/chronik/internal/ui/ctl"
 )
 
 // relay returns another address of a broker, and a function that closes it and its connections.
@@ -65,7 +63,7 @@ func TestConsumeEndsAfterItsBootstrapServerIsGone(t *testing.T) {
 		}
 		return nil
 	})
-	addr, stop := relay(t, os.Getenv(ctl.BrokersVariable))
+	addr, stop := relay(t, os.Getenv(BrokersVariable))
 	out, errs := &watchedOutput{before: stop}, &strings.Builder{}
 	args := []string{"consume", "t", "--until-end", "--brokers", addr, "--timeout", bound.String()}
 	if code := execute(args, strings.NewReader(""), out, errs); code != 0 || out.String() != "last\n" {

@@ -8,14 +8,13 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/ui/ctl"
 )
 
 func TestCommandsWaitAtTheConnectionLimitAndNameIt(t *testing.T) {
 	const limit = 4
 	single(t, func(c *config.Node) { c.Limits.MaxConnectionsPerAddr = limit })
 	for range limit {
-		conn, err := net.Dial("tcp", os.Getenv(ctl.BrokersVariable))
+		conn, err := net.Dial("tcp", os.Getenv(BrokersVariable))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,15 +12,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/chronik-go/chronik/internal/ui/ctl"
 )
 
 func TestConsumerGroupsFromTheCommandLine(t *testing.T) {
 	single(t)
 	must(t, "", "topic", "create", "a", "-p", "2")
 	must(t, "one\ntwo\nthree\n", "produce", "a", "-p", "1")
-	c, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(ctl.BrokersVariable)))
+	c, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(BrokersVariable)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +63,7 @@ func TestLagIsUnknownUntilAConsumerCommits(t *testing.T) {
 	single(t)
 	must(t, "", "topic", "create", "a", "-p", "2") // partition 0 stays empty
 	must(t, "one\ntwo\nthree\n", "produce", "a", "-p", "1")
-	c, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(ctl.BrokersVariable)), kgo.ConsumerGroup("app"), kgo.ConsumeTopics("a"),
+	c, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(BrokersVariable)), kgo.ConsumerGroup("app"), kgo.ConsumeTopics("a"),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()), kgo.DisableAutoCommit())
 	if err != nil {
 		t.Fatal(err)
@@ -118,7 +116,7 @@ func TestShareGroupsFromTheCommandLine(t *testing.T) {
 	run("group seek w --by -2 --execute", 0, "jobs 0 3 1")
 	run("group offsets w", 0, "jobs 0 1")
 
-	member, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(ctl.BrokersVariable)), kgo.ShareGroup("w"), kgo.ConsumeTopics("jobs"))
+	member, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(BrokersVariable)), kgo.ShareGroup("w"), kgo.ConsumeTopics("jobs"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node/nodetest"
-	"github.com/chronik-go/chronik/internal/ui/ctl"
 )
 
 // answers runs a command, which must end with the code and print the text, apart from its spacing.
@@ -36,7 +35,7 @@ func TestEveryGroupCommandKnowsEveryTypeOfGroup(t *testing.T) {
 				answers(t, named.Replace(step.command), step.code, named.Replace(step.out))
 			}
 		}
-		leave := nodetest.JoinGroup(t, os.Getenv(ctl.BrokersVariable), kind, kind+"-g", "t")
+		leave := nodetest.JoinGroup(t, os.Getenv(BrokersVariable), kind, kind+"-g", "t")
 		check([]exchange{
 			{command: "group list", out: "NAME KIND Stable"},
 			{command: "group list --type KIND --state Stable KIND-*", out: "COORDINATOR NAME KIND Stable"},
@@ -96,7 +95,7 @@ func TestDescribeNamesTheLimitThatStopsAQueue(t *testing.T) {
 	must(t, "", "topic", "create", "jobs", "-p", "1")
 	must(t, strings.Repeat("job\n", 101), "produce", "jobs")
 	must(t, "", "config", "alter", "group:w", "--set", "share.auto.offset.reset=earliest", "--set", "share.partition.max.record.locks=100")
-	worker, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(ctl.BrokersVariable)), kgo.ShareGroup("w"), kgo.ConsumeTopics("jobs"),
+	worker, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(BrokersVariable)), kgo.ShareGroup("w"), kgo.ConsumeTopics("jobs"),
 		kgo.ShareMaxRecords(100), kgo.ShareMaxRecordsStrict())
 	if err != nil {
 		t.Fatal(err)
@@ -119,7 +118,7 @@ func TestDescribeSaysThatWorkersGetNoSession(t *testing.T) {
 	single(t, func(c *config.Node) { c.Kafka[config.ShareMaxSessions] = "1" })
 	must(t, "", "topic", "create", "jobs", "-p", "1")
 	must(t, "", "group", "seek", "w", "--share", "-t", "jobs", "--to", "start", "--execute")
-	c, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(ctl.BrokersVariable)))
+	c, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(BrokersVariable)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/ui/ctl"
 	"github.com/chronik-go/chronik/internal/ui/profile"
 )
 
@@ -19,20 +18,20 @@ func TestProfilesKeepClustersAndLogins(t *testing.T) {
 	}
 	t.Setenv(profile.DirVariable, dir)
 	single(t, func(cfg *config.Node) { cfg.KafkaAddr, cfg.BootstrapUserFile = "sasl_plaintext://127.0.0.1:0", admins })
-	must(t, "open sesame\n", "profile", "set", "prod", "-b", os.Getenv(ctl.BrokersVariable), "--user", "admin", "--password-file", "-")
+	must(t, "open sesame\n", "profile", "set", "prod", "-b", os.Getenv(BrokersVariable), "--user", "admin", "--password-file", "-")
 	single(t) // another cluster, which takes no logins
-	other := os.Getenv(ctl.BrokersVariable)
+	other := os.Getenv(BrokersVariable)
 	converse(t,
 		exchange{"topic create there --profile prod", 0, "", "created"},
 		exchange{"topic list --profile prod --user eve", 1, "", "belong together"},
 		exchange{"topic list --profile none", 1, "", "no profile none"},
 		exchange{"profile set ../x -b " + other, 1, "", "no name of a profile"},
-		exchange{"profile use prod", 0, "", ctl.BrokersVariable},
+		exchange{"profile use prod", 0, "", BrokersVariable},
 		exchange{"topic list -o json", 0, "[]", ""})
 	if t.Failed() {
 		return // the next commands would go to the default address
 	}
-	t.Setenv(ctl.BrokersVariable, "")
+	t.Setenv(BrokersVariable, "")
 	converse(t,
 		exchange{"topic describe there", 0, "*", "using the profile prod"},
 		exchange{"topic list -o json -b " + other, 0, "[]", ""})

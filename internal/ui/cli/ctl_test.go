@@ -21,7 +21,6 @@ import (
 	"github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/testutil/long"
-	"github.com/chronik-go/chronik/internal/ui/ctl"
 )
 
 // single starts a node in this process, and sets its address for the commands. It returns the
@@ -79,7 +78,7 @@ func reach(t *testing.T, brokers string) {
 	if _, ok := found.Load(t); ok {
 		found.Store(t, brokers)
 	} else {
-		t.Setenv(ctl.BrokersVariable, brokers)
+		t.Setenv(BrokersVariable, brokers)
 	}
 }
 
@@ -205,7 +204,7 @@ func TestUntilEndEndsWithoutALastRecord(t *testing.T) {
 	single(t)
 	must(t, "", "topic", "create", "c", "-p", "2", "-c", "cleanup.policy=compact", "-c", "segment.ms=1", "-c", "delete.retention.ms=0",
 		"-c", "min.cleanable.dirty.ratio=0.01")
-	client, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(ctl.BrokersVariable)), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	client, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(BrokersVariable)), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -354,7 +353,7 @@ func TestGroupsFromTheCommandLine(t *testing.T) {
 	must(t, "", "topic", "create", "g", "-p", "2")
 	must(t, "a\nb\nc\n", "produce", "g", "-p", "0")
 	must(t, "d\ne\n", "produce", "g", "-p", "1")
-	client, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(ctl.BrokersVariable)), kgo.ConsumerGroup("readers"), kgo.ConsumeTopics("g"),
+	client, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(BrokersVariable)), kgo.ConsumerGroup("readers"), kgo.ConsumeTopics("g"),
 		kgo.ClientID("reader"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableAutoCommit())
 	if err != nil {
 		t.Fatal(err)

@@ -19,7 +19,6 @@ import (
 	"github.com/chronik-go/chronik/internal/node/nodetest"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/ui/client"
-	"github.com/chronik-go/chronik/internal/ui/ctl"
 )
 
 func clientOf(t *testing.T, addr string, opts ...kgo.Opt) *kgo.Client {
@@ -44,8 +43,8 @@ func TestTheSearchForHangingTransactionsNeedsNoReadOnInternalTopics(t *testing.T
 	single(t, func(cfg *config.Node) {
 		cfg.KafkaAddr, cfg.BootstrapUserFile = "sasl_plaintext://127.0.0.1:0", file("admins", "admin:open sesame")
 	})
-	t.Setenv(ctl.UserVariable, "admin")
-	t.Setenv(ctl.PasswordVariable, file("admin", "open sesame"))
+	t.Setenv(UserVariable, "admin")
+	t.Setenv(PasswordVariable, file("admin", "open sesame"))
 	must(t, "", "topic", "create", "t")
 	must(t, "", "group", "seek", "g", "--topic", "t", "--to", "start", "--execute")
 	password := strings.TrimSpace(must(t, "", "user", "create", "watch"))
@@ -55,10 +54,10 @@ func TestTheSearchForHangingTransactionsNeedsNoReadOnInternalTopics(t *testing.T
 	// To this user, a transaction whose id is hidden looks like one that hangs.
 	must(t, "", "acl", "deny", "watch", "describe", "--transactional-id", "hidden")
 	admin := kgo.SASL(scram.Auth{User: "admin", Pass: "open sesame"}.AsSha512Mechanism())
-	beginOld(t, clientOf(t, os.Getenv(ctl.BrokersVariable), admin, kgo.TransactionalID("hidden"), kgo.TransactionTimeout(10*time.Minute)))
+	beginOld(t, clientOf(t, os.Getenv(BrokersVariable), admin, kgo.TransactionalID("hidden"), kgo.TransactionTimeout(10*time.Minute)))
 
-	t.Setenv(ctl.UserVariable, "watch")
-	t.Setenv(ctl.PasswordVariable, file("watch", password))
+	t.Setenv(UserVariable, "watch")
+	t.Setenv(PasswordVariable, file("watch", password))
 	var code int
 	var out, errs string
 	for late := time.Now().Add(bound); time.Now().Before(late); time.Sleep(50 * time.Millisecond) {

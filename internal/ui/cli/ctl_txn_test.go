@@ -8,14 +8,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/chronik-go/chronik/internal/ui/ctl"
 )
 
 // begin writes a record in a transaction, and leaves it open.
 func begin(t *testing.T, id, value string) *kgo.Client {
 	t.Helper()
-	c, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(ctl.BrokersVariable)), kgo.TransactionalID(id), kgo.DefaultProduceTopic("t"))
+	c, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(BrokersVariable)), kgo.TransactionalID(id), kgo.DefaultProduceTopic("t"))
 	if err != nil {
 		t.Fatal(err)
 	}

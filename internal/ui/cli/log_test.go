@@ -17,7 +17,6 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/storage/record"
-	"github.com/chronik-go/chronik/internal/ui/ctl"
 )
 
 // contentOf returns the content of every file below dir.
@@ -62,7 +61,7 @@ func openLeft(t *testing.T, dir string) *node.Node {
 	case <-time.After(bound):
 		t.Fatal("the node is not ready")
 	}
-	t.Setenv(ctl.BrokersVariable, n.KafkaAddr())
+	t.Setenv(BrokersVariable, n.KafkaAddr())
 	return n
 }
 

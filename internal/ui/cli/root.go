@@ -1,5 +1,3 @@
-// Package cli implements the command line: the server, and the commands that work on its files, or
-// run clusters on one machine. Package ctl has the commands that work with a running cluster.
 package cli
 
 import (
@@ -12,7 +10,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/ui/ctl"
 )
 
 // Main runs the chronik command, with more commands of the program's own, and returns its exit
@@ -47,7 +44,7 @@ func rootCommand(code *int, more ...*cobra.Command) *cobra.Command {
 		PersistentPreRun: expandPaths,
 	}
 	root.AddCommand(certCommand(), readyCommand(), versionCommand())
-	root.AddCommand(ctl.Commands()...)
+	root.AddCommand(Commands()...)
 	root.AddCommand(more...)
 	addNodeCommands(root, code)
 	strict(root)

@@ -1,0 +1,187 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+func aclCommand() *cobra.Command {
+	o := &options{}
+	cmd := connected(&cobra.Command{Use: "acl", Short: "Manage the permissions of users",
+		Long: "Manage the permissions of users. A principal is the name of a user, or * for everyone. Names of resources may end in *, which stands for any end."}, o)
+	cmd.AddCommand(aclList(o), aclChange(o, auth.Allow), aclChange(o, auth.Deny), aclRemove(o), aclMode(o))
+	return cmd
+}
+
+// resources are the flags that name the resources of an ACL.
+type resources struct {
+	topics, groups, txns []string
+	cluster              bool
+}
+
+func (r *resources) flags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringSliceVar(&r.topics, "topic", nil, "topics, for example orders,audit-*")
+	f.StringSliceVar(&r.groups, "group", nil, "consumer groups and share groups")
+	f.StringSliceVar(&r.txns, "transactional-id", nil, "transactional ids of producers")
+	f.BoolVar(&r.cluster, "cluster", false, "the cluster itself")
+}
+
+func (r *resources) list() []auth.Resource {
+	var out []auth.Resource
+	for _, of := range []struct {
+		kind  auth.ResourceType
+		names []string
+	}{{auth.Topic, r.topics}, {auth.Group, r.groups}, {auth.TransactionalID, r.txns}} {
+		for _, name := range of.names {
+			res := auth.Resource{Type: of.kind, Name: name, Pattern: auth.Literal}
+			if prefix, ok := strings.CutSuffix(name, "*"); ok && prefix != "" {
+				res.Name, res.Pattern = prefix, auth.Prefixed
+			}
+			out = append(out, res)
+		}
+	}
+	if r.cluster {
+		out = append(out, auth.Resource{Type: auth.Cluster, Name: auth.ClusterName, Pattern: auth.Literal})
+	}
+	return out
+}
+
+func aclList(o *options) *cobra.Command {
+	var of string
+	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List the ACLs", Args: cobra.NoArgs,
+		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+			rows, err := s.ACLs(ctx, of)
+			if err != nil {
+				return err
+			}
+			var lines [][]string
+			for _, r := range rows {
+				lines = append(lines, []string{r.Permission, r.Principal, r.Host, r.Operation, r.Resource})
+			}
+			return s.print(rows, func() { s.table("PERMISSION PRINCIPAL HOST OPERATION RESOURCE", lines) })
+		})}
+	cmd.Flags().StringVar(&of, "of", "", "list only the ACLs that name this user")
+	return cmd
+}
+
+func aclChange(o *options, permission auth.Permission) *cobra.Command {
+	var on resources
+	var host string
+	verb := strings.ToLower(permission.String())
+	short := "Allow a user to do something"
+	if permission == auth.Deny {
+		short = "Deny a user operations, overriding other ACLs"
+	}
+	cmd := &cobra.Command{Use: verb + " USER OPERATION,...", Short: short, Args: cobra.ExactArgs(2),
+		Example: fmt.Sprintf("  chronik acl %s alice read,describe --topic 'orders-*' --group billing", verb),
+		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			acls, err := aclsOf(&on, args, host, permission)
+			if err != nil {
+				return err
+			}
+			return s.CreateACLs(ctx, acls)
+		})}
+	on.flags(cmd)
+	cmd.Flags().StringVar(&host, "host", auth.Wildcard, "the IP address that the requests come from")
+	return cmd
+}
+
+func aclsOf(on *resources, args []string, host string, permission auth.Permission) (acls []auth.ACL, err error) {
+	list := on.list()
+	if len(list) == 0 {
+		return nil, errors.New("name a resource: --topic, --group, --transactional-id or --cluster")
+	}
+	for _, r := range list {
+		for name := range strings.SplitSeq(args[1], ",") {
+			op, err := auth.ParseOperation(strings.TrimSpace(name))
+			if err != nil {
+				return nil, err
+			}
+			a := auth.ACL{Resource: r, Principal: client.Principal(args[0]), Host: host, Operation: op, Permission: permission}
+			if err := a.Check(); err != nil {
+				return nil, err
+			}
+			acls = append(acls, a)
+		}
+	}
+	return acls, nil
+}
+
+func aclRemove(o *options) *cobra.Command {
+	var on resources
+	cmd := &cobra.Command{Use: "remove USER", Short: "Remove the ACLs of a user, all or those on some resources", Args: cobra.ExactArgs(1),
+		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			who := string(client.Principal(args[0]))
+			req := kmsg.NewPtrDeleteACLsRequest()
+			all := kmsg.DeleteACLsRequestFilter{ResourceType: 1, ResourcePatternType: 1, Principal: &who, Operation: 1, PermissionType: 1}
+			for _, r := range on.list() {
+				f := all
+				f.ResourceType, f.ResourceName, f.ResourcePatternType = kmsg.ACLResourceType(r.Type), &r.Name, kmsg.ACLResourcePatternType(r.Pattern)
+				req.Filters = append(req.Filters, f)
+			}
+			if len(req.Filters) == 0 {
+				req.Filters = append(req.Filters, all)
+			}
+			resp, err := req.RequestWith(ctx, s.Client)
+			if err != nil {
+				return err
+			}
+			removed := 0
+			var errs []error
+			for _, r := range resp.Results {
+				removed += len(r.MatchingACLs)
+				errs = append(errs, client.ACLError(client.Answer(r.ErrorCode, r.ErrorMessage), r.ErrorCode))
+			}
+			if err := errors.Join(errs...); err != nil {
+				return err
+			}
+			if removed == 0 {
+				return fmt.Errorf("%s has no such ACL: `chronik acl list --of %s` lists them", who, args[0])
+			}
+			fmt.Fprintf(s.errs, "%d removed\n", removed)
+			return nil
+		})}
+	on.flags(cmd)
+	return cmd
+}
+
+func aclMode(o *options) *cobra.Command {
+	var super []string
+	cmd := &cobra.Command{Use: "mode off|trial|enforce", Short: "Say whether ACLs apply", Args: cobra.ExactArgs(1),
+		Long: "Say whether ACLs apply. With trial, requests that they would refuse are logged and carried out. Only a super user can enforce them.",
+		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+			r := kmsg.NewIncrementalAlterConfigsRequestResource()
+			r.ResourceType = kmsg.ConfigResourceTypeBroker
+			set := func(name, value string) {
+				r.Configs = append(r.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: &value})
+			}
+			if len(super) > 0 {
+				var list []string
+				for _, u := range super {
+					list = append(list, string(client.Principal(u)))
+				}
+				set(config.SuperUsers, strings.Join(list, ";"))
+			}
+			set(config.AuthorizerMode, strings.ToLower(args[0]))
+			req.Resources = append(req.Resources, r)
+			resp, err := req.RequestWith(ctx, s.Client)
+			if err != nil {
+				return err
+			}
+			return client.Answer(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
+		})}
+	cmd.Flags().StringSliceVar(&super, "super-users", nil, `replace the super users, which may do everything; quote a name with commas: '"CN=a,O=b"'`)
+	cmd.ValidArgs = []string{config.AuthorizerOff, config.AuthorizerTrial, config.AuthorizerEnforce}
+	return cmd
+}

@@ -1,0 +1,299 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/storage/objstore"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+// remoteVariable gives --remote-url its default, as it does for a server.
+const remoteVariable = "CHRONIK_REMOTE_URL"
+
+func backupCommand() *cobra.Command {
+	o := &options{}
+	cmd := &cobra.Command{Use: "backup", Short: "Make, list, verify and delete backups of a running cluster"}
+	cmd.AddCommand(backupCreate(o), backupList(o), backupVerify(o), backupDelete(o))
+	return connected(cmd, o)
+}
+
+// executeAndWait sends the cluster a command. It then calls done until that says so, or has failed for twice
+// --timeout.
+func (o *options) executeAndWait(cmd *cobra.Command, what objformat.Command, done func(context.Context, *session) (bool, error)) error {
+	s, ctx, end, err := o.open(cmd, true, kgo.RequestTimeoutOverhead(min(max(o.timeout, 10*time.Second), 15*time.Minute)))
+	if err != nil {
+		return err
+	}
+	defer end()
+	limited, cancel := context.WithTimeout(ctx, o.timeout)
+	err = s.Execute(limited, what)
+	if cancel(); err != nil {
+		return err
+	}
+	for answered, pause := time.Now(), 50*time.Millisecond; ; pause = min(2*pause, time.Second) {
+		limited, cancel := context.WithTimeout(ctx, o.timeout)
+		over, err := done(limited, s)
+		if cancel(); err == nil {
+			answered = time.Now()
+		}
+		if over || time.Since(answered) > 2*o.timeout {
+			return err
+		}
+		if clock.Sleep(ctx, clock.System{}, pause) != nil {
+			return errors.New("stopped waiting; the cluster goes on")
+		}
+	}
+}
+
+func backupCreate(o *options) *cobra.Command {
+	var wait bool
+	cmd := &cobra.Command{Use: "create NAME", Short: "Save all topics, groups, configs, users and ACLs in the cluster's bucket", Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := objformat.CheckBackupName(args[0]); err != nil {
+				return err
+			}
+			return o.executeAndWait(cmd, objformat.Command{Create: args[0]}, func(ctx context.Context, s *session) (bool, error) {
+				if !wait {
+					fmt.Fprintf(s.errs, "backup %s has begun; chronik backup list shows when it is done\n", args[0])
+					return true, nil
+				}
+				return backupEnded(ctx, s, args[0])
+			})
+		}}
+	cmd.Flags().BoolVar(&wait, "wait", false, "return when the backup is complete, and fail if it fails")
+	return cmd
+}
+
+func backupEnded(ctx context.Context, s *session, name string) (bool, error) {
+	st, err := s.DescribeBucket(ctx)
+	if err != nil {
+		return false, err
+	}
+	for _, b := range slices.Backward(st.Backups) {
+		switch {
+		case b.Name != name:
+			continue
+		case b.State == objformat.Done:
+			return true, printBackups(s, []objformat.Backup{b})
+		case b.State == objformat.Failed:
+			return true, fmt.Errorf("backup %s has failed: %s", name, b.Note)
+		}
+		s.note(b.Note)
+		return false, nil
+	}
+	return false, fmt.Errorf("backup %s was deleted", name)
+}
+
+func printBackups(s *session, all []objformat.Backup) error {
+	return s.print(append([]objformat.Backup{}, all...), func() {
+		var lines [][]string
+		for _, b := range all {
+			size := "-"
+			if b.State == objformat.Done {
+				size = client.Size(b.Bytes)
+			}
+			lines = append(lines, []string{b.Name, b.Began.Format(time.RFC3339), string(b.State), size, client.OrDash(b.Note)})
+		}
+		s.table("NAME BEGAN STATE SIZE NOTE", lines)
+	})
+}
+
+// inBucket does a command's work with a bucket, and with a session that has no cluster.
+func (o *options) inBucket(cmd *cobra.Command, address string, work func(context.Context, *session, objstore.Store) error) error {
+	if address == "" {
+		return errors.New("--remote-url is missing: give the URL that the nodes have, or set " + remoteVariable)
+	}
+	store, err := objstore.Open(address)
+	if err != nil {
+		return fmt.Errorf("--remote-url: %w", err)
+	}
+	if err := o.checkOutput(); err != nil {
+		return err
+	}
+	client := &objstore.Client{Store: store, Clock: clock.System{}, Timeout: max(o.timeout, time.Second)}
+	defer client.Close()
+	return work(cmp.Or(cmd.Context(), context.Background()), &session{options: o, out: cmd.OutOrStdout(), errs: cmd.ErrOrStderr()}, client)
+}
+
+func backupList(o *options) *cobra.Command {
+	var address string
+	ofCluster := o.run(func(ctx context.Context, s *session, _ []string) error {
+		st, err := s.DescribeBucket(ctx)
+		if err != nil {
+			return err
+		}
+		if st.Unlisted != "" {
+			return errors.New("the backups are unknown: " + st.Unlisted)
+		}
+		for _, p := range st.Problems {
+			s.note(p)
+		}
+		return printBackups(s, st.Backups)
+	})
+	cmd := &cobra.Command{Use: "list", Short: "List the backups", Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if address == "" {
+				return ofCluster(cmd, args)
+			}
+			return o.inBucket(cmd, address, func(ctx context.Context, s *session, store objstore.Store) error {
+				all, err := objformat.DescribeBackups(ctx, store)
+				if err == nil && len(all) == 0 {
+					err = objformat.CheckUsed(ctx, store)
+				}
+				if err != nil {
+					return err
+				}
+				return printBackups(s, all)
+			})
+		}}
+	cmd.Flags().StringVar(&address, "remote-url", "", "ask this bucket, and no cluster")
+	return cmd
+}
+
+// verified is the result of backup verify.
+type verified struct {
+	Topics     int      `json:"topics"`
+	Partitions int      `json:"partitions"`
+	Bytes      int64    `json:"bytes"`
+	Faults     []string `json:"faults"`
+}
+
+func backupVerify(o *options) *cobra.Command {
+	var address string
+	cmd := &cobra.Command{Use: "verify NAME", Short: "Download and check every byte of a backup; this needs the bucket, and no cluster", Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := objformat.CheckBackupName(args[0]); err != nil {
+				return err
+			}
+			return o.inBucket(cmd, cmp.Or(address, os.Getenv(remoteVariable)), func(ctx context.Context, s *session, store objstore.Store) error {
+				m, err := objformat.ManifestOf(ctx, store, args[0])
+				if err != nil {
+					return err
+				}
+				v := verify(ctx, store, &m)
+				err = s.print(v, func() {
+					fmt.Fprintf(s.out, "%d topics, %d partitions, %s\n%s\n", v.Topics, v.Partitions, client.Size(v.Bytes), cmp.Or(strings.Join(v.Faults, "\n"), "no damage found"))
+				})
+				if len(v.Faults) > 0 {
+					return fmt.Errorf("backup %s can't be restored whole, nor can others with these objects: move damaged ones out of the bucket and make a backup, "+
+						"for which the nodes upload again what they still have; then verify once more", args[0])
+				}
+				return err
+			})
+		}}
+	cmd.Flags().StringVar(&address, "remote-url", "", "the bucket; "+remoteVariable+" sets the default")
+	return cmd
+}
+
+func verify(ctx context.Context, store objstore.Store, m *objformat.Manifest) verified {
+	cache := objformat.NewCache(store, clock.System{}, 8<<20)
+	defer cache.Close()
+	v := verified{Topics: len(m.Topics), Faults: []string{}}
+	for _, t := range m.Topics {
+		errs := make([]error, len(t.Partitions))
+		_ = objformat.Parallel(clock.System{}, len(errs), 8, func(i int) error { // One fault must not hide others.
+			errs[i] = objformat.Verify(ctx, cache, objformat.FolderOf(t.ID, int32(i)), t.Partitions[i])
+			return nil
+		})
+		for i, err := range errs {
+			if v.Partitions, v.Bytes = v.Partitions+1, v.Bytes+t.Partitions[i].Bytes; err != nil {
+				for line := range strings.SplitSeq(err.Error(), "\n") {
+					v.Faults = append(v.Faults, fmt.Sprintf("%s-%d: %s", t.Name, i, line))
+				}
+			}
+		}
+	}
+	return v
+}
+
+func backupDelete(o *options) *cobra.Command {
+	var do consent
+	cmd := &cobra.Command{Use: "delete NAME", Short: "Delete a backup, and the objects that only it needs", Args: cobra.ExactArgs(1),
+		Long: "Delete a backup, and the objects that only it needs. One that is being made ends. " + consentHelp,
+		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			if !s.mayAct(&do) {
+				fmt.Fprintf(s.errs, "backup %s would be deleted\n", args[0])
+				return errNotExecuted
+			}
+			err := s.Execute(ctx, objformat.Command{Delete: args[0]})
+			if err == nil {
+				fmt.Fprintf(s.errs, "%s deleted\n", args[0])
+			}
+			return err
+		})}
+	do.flag(cmd.Flags())
+	return cmd
+}
+
+func topicRestore(o *options) *cobra.Command {
+	var what objformat.Command
+	var configs []string
+	var wait bool
+	cmd := &cobra.Command{Use: "restore TOPIC", Short: "Bring a topic back from a backup, or a tiered one that was deleted in the last seven days", Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			set, err := pairs(configs)
+			if err == nil {
+				err = (&client.Cluster{Note: func(string) {}}).FromTyped(config.Topics, set)
+			}
+			if err != nil {
+				return err
+			}
+			what.Restore, what.Configs = args[0], map[string]string{}
+			for name, value := range set {
+				what.Configs[name] = *value
+			}
+			name := cmp.Or(what.As, what.Restore)
+			_, warned := what.Configs["retention.ms"]
+			return o.executeAndWait(cmd, what, func(ctx context.Context, s *session) (bool, error) {
+				if !warned {
+					s.note("the topic's retention deletes restored records that have grown too old; a restore with -c retention.ms=-1 keeps them")
+					warned = true
+				}
+				if !wait {
+					fmt.Fprintf(s.errs, "%s created; each partition serves clients once it has its records\n", name)
+					return true, nil
+				}
+				return topicRestored(ctx, s, name)
+			})
+		}}
+	cmd.Flags().StringVar(&what.From, "from", "", "the name of the backup, or "+objformat.Newest+" for the newest state in the bucket")
+	cmd.Flags().StringArrayVarP(&configs, "config", "c", nil, "a config as name=value in place of the saved one; may be repeated")
+	cmd.Flags().StringVar(&what.As, "as", "", "another name for the restored topic")
+	cmd.Flags().BoolVar(&wait, "wait", false, "return when all partitions have their records")
+	return cmd
+}
+
+func topicRestored(ctx context.Context, s *session, name string) (bool, error) {
+	ends, unready := s.Admin.ListEndOffsets(ctx, name)
+	unready = cmp.Or(unready, ends.Error())
+	st, err := s.DescribeTopicInBucket(ctx, name)
+	switch {
+	case err != nil:
+		return false, err
+	case unready == nil && len(st.Losses) > 0:
+		return true, fmt.Errorf("%s is restored only in part: %s", name, st.Losses[0])
+	case unready == nil:
+		fmt.Fprintf(s.errs, "%s restored\n", name)
+		return true, nil
+	}
+	for _, p := range st.Problems {
+		s.note(p)
+	}
+	if st.Restoring > 0 {
+		return false, nil
+	}
+	return false, unready
+}

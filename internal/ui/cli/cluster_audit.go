@@ -1,0 +1,80 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+var errOpen = errors.New("the cluster is open to strangers, or soon closed to its clients")
+
+func clusterAudit(o *options) *cobra.Command {
+	return &cobra.Command{Use: "audit", Short: "Show the ways into the cluster without permission, and how to close them", Args: cobra.NoArgs,
+		Long: "Show open ports, listeners without encryption, permissions that are not enforced, well-known passwords, certificates that end soon, and super users, with the remedy for each. " +
+			"Run it as a super user. The exit code is 0 if nothing is wrong.",
+		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+			r, err := s.Audit(ctx)
+			if err == nil {
+				err = s.auditPasswords(ctx, r)
+			}
+			if err != nil {
+				return err
+			}
+			r.Certificates(s.dialer.certificates(), time.Now())
+			if err := s.print(r, func() { s.printFindings(r.Findings) }); err != nil {
+				return err
+			}
+			if !r.Closed() {
+				return errOpen
+			}
+			return nil
+		})}
+}
+
+// knownPasswords stand in manuals, such as ours and Kafka's, or are the first guesses of an
+// attacker.
+var knownPasswords = []string{"a long password", "admin-secret", "password", "changeme", "secret", "admin"}
+
+// auditPasswords tries the well-known passwords for the super users, if this command has logged in
+// with a password itself.
+func (s *session) auditPasswords(ctx context.Context, a *client.Audit) error {
+	if s.user == "" {
+		return nil
+	}
+	users, err := s.Users(ctx)
+	if err != nil {
+		return err
+	}
+	for _, u := range users {
+		if !slices.Contains(a.SuperUsers, auth.User(u.User)) {
+			continue
+		}
+		for _, password := range append([]string{u.User}, knownPasswords...) {
+			if s.opens(ctx, u.User, password) {
+				a.Bad("chronik user create "+u.User, "the super user %s has a well-known password", u.User)
+				break
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// opens says whether a password is that of a user.
+func (s *session) opens(ctx context.Context, user, password string) bool {
+	cl, err := kgo.NewClient(kgo.Dialer(s.dialer.dial), kgo.SeedBrokers(config.SplitList(s.brokers)...), kgo.ClientID("chronik"), kgo.RequestRetries(0),
+		kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism(), scram.Auth{User: user, Pass: password}.AsSha256Mechanism()))
+	if err != nil {
+		return false
+	}
+	defer cl.Close()
+	return cl.Ping(ctx) == nil
+}

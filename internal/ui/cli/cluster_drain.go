@@ -1,0 +1,328 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/cluster/placement"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+// lookAgain is the time between two looks at a cluster that a command waits for.
+const lookAgain = time.Second
+
+func parseNode(text string) (int32, error) {
+	id, err := strconv.ParseInt(text, 10, 32)
+	if err != nil || id < 0 {
+		return 0, fmt.Errorf("%q is not a node id: give the node's number", text)
+	}
+	return int32(id), nil
+}
+
+// pause waits until it is time for another look, or ctx ends.
+func pause(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-time.After(lookAgain):
+		return nil
+	}
+}
+
+func clusterDrain(o *options) *cobra.Command {
+	var cancel, wait bool
+	cmd := &cobra.Command{Use: "drain NODE", Short: "Hand over and empty a node, so that it can be removed", Args: cobra.ExactArgs(1),
+		Long: "Hand over everything that a node leads, and move everything that it holds to other nodes. It gets nothing new until --cancel. " +
+			"The command is refused if the other nodes can't take everything. When the node is empty, stop it, and run: chronik cluster remove NODE --execute",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			id, err := parseNode(args[0])
+			if err != nil {
+				return err
+			}
+			s, ctx, done, err := o.open(cmd, wait)
+			if err != nil {
+				return err
+			}
+			defer done()
+			if cancel {
+				if err := s.Configure(ctx, fmt.Sprint(id), config.Drain, nil); err != nil {
+					return err
+				}
+				fmt.Fprintf(s.errs, "node %d takes part again; partitions come back to it by themselves, unless balancing is paused\n", id)
+				return nil
+			}
+			yes := "true"
+			if err := s.Configure(ctx, fmt.Sprint(id), config.Drain, &yes); err != nil {
+				return err
+			}
+			if !wait {
+				fmt.Fprintf(s.errs, "node %d is being emptied: chronik cluster status shows how far that is\n", id)
+				return nil
+			}
+			return s.awaitEmpty(ctx, id, connectionFlags(cmd))
+		}}
+	cmd.Flags().BoolVar(&cancel, "cancel", false, "let the node take part again")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the node is empty, and show the progress")
+	cmd.MarkFlagsMutuallyExclusive("cancel", "wait")
+	return cmd
+}
+
+// stillLooks is after how many looks without progress awaitEmpty finds out the reason.
+const stillLooks = 3
+
+// awaitEmpty shows the progress of a drain. flags are for the commands that it advises.
+func (s *session) awaitEmpty(ctx context.Context, id int32, flags []string) error {
+	if err := refuseOneAddress(ctx, s.Cluster); err != nil {
+		return fmt.Errorf("node %d is being emptied, and may still hold replicas: %w", id, err)
+	}
+	said, reason, still, wasStuck := "", "", 0, false
+	for {
+		topics, err := s.Admin.ListTopicsWithInternal(ctx)
+		if err != nil {
+			return err
+		}
+		_, err = s.Moving(ctx, nil)
+		denied := errors.Is(err, kerr.ClusterAuthorizationFailed) // earlier releases needed only the topics
+		if err != nil && !denied {
+			return err
+		}
+		left := 0
+		for _, t := range topics.Sorted() {
+			for _, p := range t.Partitions.Sorted() {
+				if slices.Contains(p.Replicas, id) {
+					left++
+				}
+			}
+		}
+		say := fmt.Sprintf("%d replicas left on node %d", left, id)
+		if left == 0 && denied {
+			fmt.Fprintf(s.errs, "node %d is empty of the topics that you may describe. Its disk and its vote on the metadata were not checked, "+
+				"because you may not describe the cluster. chronik cluster remove %[1]d refuses while it holds partitions\n", id)
+			return nil
+		}
+		if left == 0 {
+			if err := s.awaitVote(ctx, id); !errors.Is(err, errHolds) {
+				return err
+			}
+			say = fmt.Sprintf("node %d keeps replicas until moves that were cancelled or got another target have ended: see chronik cluster status", id)
+		}
+		if say != said {
+			said, still, wasStuck = say, 0, false
+			fmt.Fprintln(s.errs, say)
+		} else if still++; still%stillLooks == 0 && !denied {
+			why, stuck := holdUp(ctx, s, id, flags)
+			if stuck && wasStuck { // once may be a restart
+				return fmt.Errorf("node %d can't be emptied: %s", id, why)
+			}
+			if why != reason && !stuck {
+				fmt.Fprintln(s.errs, "waiting: "+why)
+			}
+			reason, wasStuck = why, stuck
+		}
+		if err := pause(ctx); err != nil {
+			return fmt.Errorf("replicas are left on node %d, and go on moving without this command: %w", id, err)
+		}
+	}
+}
+
+// voteLooks is how often awaitVote looks. A vote moves within seconds if a node can take it.
+const voteLooks = 30
+
+// errHolds says that a node has replicas, although no partition lists it.
+var errHolds = errors.New("its disk has some")
+
+// awaitVote confirms that a node is empty, and waits until the metadata can do without its vote.
+// It needs two good looks in a row, because the list of voters does not show a change under way.
+func (s *session) awaitVote(ctx context.Context, id int32) error {
+	for look, good := 1, false; ; look++ {
+		o, err := s.Overview(ctx)
+		if err == nil && o.Partial {
+			err = client.ErrPartial
+		} else if err == nil && o.Silent(id) {
+			err = errors.New("it does not describe its disk: run the command again")
+		} else if err == nil && o.Holds(id) {
+			err = errHolds
+		}
+		if err != nil {
+			return fmt.Errorf("node %d is being emptied, and may still hold replicas: %w", id, err)
+		}
+		needed := o.NeedsVote(id)
+		switch {
+		case !needed && good:
+			fmt.Fprintf(s.errs, "node %d is empty: stop it, and run: chronik cluster remove %d --execute\n", id, id)
+			return nil
+		case needed && look >= voteLooks:
+			return fmt.Errorf("node %d is empty, but the cluster's metadata has no majority without its vote: "+
+				"start the other nodes or add one, and run the command again", id)
+		case needed && look == 1:
+			fmt.Fprintf(s.errs, "waiting for another node to take the vote of node %d\n", id)
+		}
+		good = !needed
+		if err := pause(ctx); err != nil {
+			return fmt.Errorf("node %d is empty, and its vote on the metadata may still be needed: %w", id, err)
+		}
+	}
+}
+
+// holdUp says what the drain of a node waits for. stuck says that waiting does not help.
+func holdUp(ctx context.Context, s *session, id int32, flags []string) (why string, stuck bool) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	o, err := s.Overview(ctx)
+	if err != nil {
+		return "the cluster does not describe itself: " + err.Error(), false
+	}
+	found, stuck := o.Obstacles(id)
+	var lines []string
+	for _, f := range found {
+		lines = append(lines, f.What, "  "+f.WithFlags(flags).Do)
+	}
+	moves := slices.DeleteFunc(o.Moving, func(m client.Move) bool { return !slices.Contains(m.Removing, id) })
+	if len(moves) > 0 && !stuck {
+		var all client.Move
+		s.Measure(ctx, moves)
+		for _, m := range moves {
+			all.Copied, all.Bytes = all.Copied+m.Copied, all.Bytes+m.Bytes
+		}
+		lines = append(lines, fmt.Sprintf("%d moves are under way, and have copied %s", len(moves), all.Progress()))
+	}
+	return cmp.Or(strings.Join(lines, "\n"), "the next moves have not begun yet"), stuck
+}
+
+func clusterRestartReady(o *options) *cobra.Command {
+	var wait bool
+	cmd := &cobra.Command{Use: "restart-ready [NODE]", Short: "Say whether a node can be stopped now without harm", Args: cobra.MaximumNArgs(1),
+		Long: "Say whether a node can be stopped now: the exit code is 0 if all replicas are in sync, so that the others can do without it. Give the node's number if " +
+			"you ask for a certain one, otherwise it applies to each. Problems that waiting does not solve, such as topics with a single replica, are only mentioned.",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			node := int32(-1)
+			if len(args) > 0 {
+				id, err := parseNode(args[0])
+				if err != nil {
+					return err
+				}
+				node = id
+			}
+			s, ctx, done, err := o.open(cmd, wait)
+			if err != nil {
+				return err
+			}
+			defer done()
+			return s.restartReady(ctx, node, wait)
+		}}
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until it can")
+	return cmd
+}
+
+// restartReady looks twice, because a node that has just come back may seem to have everything for
+// a moment.
+func (s *session) restartReady(ctx context.Context, node int32, wait bool) error {
+	said := ""
+	for good := 0; good < 2; {
+		view, err := s.Overview(ctx)
+		if err != nil {
+			return err
+		}
+		reason, remarks, err := view.Stoppable(node)
+		if err != nil {
+			return err
+		}
+		switch {
+		case reason == "":
+			if good++; good == 2 {
+				for _, r := range remarks {
+					fmt.Fprintln(s.errs, "note: "+r)
+				}
+				return nil
+			}
+		case !wait:
+			return errors.New("not now: " + reason)
+		default:
+			good = 0
+			if reason != said {
+				fmt.Fprintln(s.errs, "waiting: "+reason)
+			}
+			said = reason
+		}
+		if err := pause(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func clusterBalance(o *options) *cobra.Command {
+	var stop, resume bool
+	cmd := &cobra.Command{Use: "balance", Short: "Show which partitions would move by themselves next, and why", Args: cobra.NoArgs,
+		Long: "Show which partitions would move by themselves next, and why. --pause stops that for the whole cluster; moves that are under way end, and draining goes on.",
+		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+			if stop || resume {
+				value := fmt.Sprint(!stop)
+				if err := s.Configure(ctx, "", config.PartitionBalance, &value); err != nil {
+					return err
+				}
+				fmt.Fprintln(s.errs, map[bool]string{true: "partitions stay where they are", false: "partitions move by themselves"}[stop])
+				return nil
+			}
+			view, err := s.Overview(ctx)
+			if err != nil {
+				return err
+			}
+			return s.printPlan(view)
+		})}
+	cmd.Flags().BoolVar(&stop, "pause", false, "have partitions stay where they are")
+	cmd.Flags().BoolVar(&resume, "resume", false, "have them move by themselves again")
+	cmd.MarkFlagsMutuallyExclusive("pause", "resume")
+	return cmd
+}
+
+func (s *session) printPlan(view *client.Overview) error {
+	rows, bytes, stuck := view.Plan()
+	return s.print(rows, func() {
+		var lines [][]string
+		for _, r := range rows {
+			lines = append(lines, []string{r.Topic, fmt.Sprint(r.Partition), client.List(r.From), client.List(r.To), client.Size(r.Bytes), r.Why})
+		}
+		s.table("TOPIC PARTITION FROM TO SIZE WHY", lines)
+		if view.Paused {
+			fmt.Fprintln(s.errs, "this waits for: chronik cluster balance --resume")
+		}
+		fmt.Fprintf(s.errs, "%d moves, %s to copy; %d under way\n", len(rows), client.Size(bytes), len(view.Moving))
+		for _, text := range stuck {
+			fmt.Fprintln(s.errs, "stuck: "+text)
+		}
+	})
+}
+
+func clusterExplain(o *options) *cobra.Command {
+	return &cobra.Command{Use: "explain TOPIC PARTITION", Short: "Say why a partition is where it is", Args: cobra.ExactArgs(2),
+		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			index, err := strconv.ParseInt(args[1], 10, 32)
+			if err != nil {
+				return fmt.Errorf("%q is not a partition: give its number", args[1])
+			}
+			view, err := s.Overview(ctx)
+			if err != nil {
+				return err
+			}
+			lines := placement.Explain(view.BalanceState(), args[0], int32(index))
+			if lines == nil {
+				return fmt.Errorf("there is no partition %s", client.PartitionName(args[0], int32(index)))
+			}
+			return s.print(lines, func() {
+				for _, l := range lines {
+					fmt.Fprintln(s.out, l)
+				}
+			})
+		})}
+}

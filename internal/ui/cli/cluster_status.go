@@ -1,0 +1,81 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+var errUnhealthy = errors.New("the cluster has faults")
+
+func clusterStatus(o *options) *cobra.Command {
+	var cmd *cobra.Command
+	cmd = &cobra.Command{Use: "status", Short: "Show the nodes, the problems, and their remedies", Args: cobra.NoArgs,
+		Long: "Show the nodes, the problems, and their remedies. The exit code is 0 if there is no problem.",
+		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+			view, err := s.Overview(ctx)
+			if err != nil {
+				return err
+			}
+			r := view.Report()
+			for i, f := range r.Findings {
+				r.Findings[i] = f.WithFlags(connectionFlags(cmd))
+			}
+			if err := s.print(r, func() { s.printStatus(r) }); err != nil {
+				return err
+			}
+			if !r.Healthy {
+				return errUnhealthy
+			}
+			return nil
+		})}
+	return cmd
+}
+
+// connectionFlags returns the flags with which a command was told its cluster and login, so that an
+// advised command reaches the same cluster.
+func connectionFlags(cmd *cobra.Command) (flags []string) {
+	for _, name := range []string{"profile", "brokers", "certs-dir", "user", "password-file"} {
+		if f := cmd.Flag(name); f != nil && f.Changed {
+			flags = append(flags, "--"+name, client.Quoted(f.Value.String()))
+		}
+	}
+	return flags
+}
+
+func (s *session) printStatus(r *client.Report) {
+	var lines [][]string
+	for _, n := range r.Nodes {
+		votes := "-"
+		if n.Votes {
+			votes = "yes"
+		}
+		lines = append(lines, []string{fmt.Sprint(n.ID), n.State(), client.OrDash(n.Version), client.OrDash(n.Rack), votes, fmt.Sprint(n.Leads), fmt.Sprint(n.Replicas), n.Disk(), n.Address})
+	}
+	s.table("NODE STATE VERSION RACK VOTES LEADS REPLICAS DISK ADDRESS", lines)
+	fmt.Fprintf(s.out, "\n%d partitions: %d without a leader, %d lack a replica, %d moving\n", r.Partitions, r.Leaderless, r.UnderReplicated, r.Moving)
+	if r.Bucket != nil {
+		fmt.Fprintln(s.out, r.Bucket.Summary())
+	}
+	for _, l := range r.Links {
+		fmt.Fprintln(s.out, l.Summary())
+	}
+	s.printFindings(r.Findings)
+}
+
+func (s *session) printFindings(findings []client.Finding) {
+	for _, f := range findings {
+		mark := "note: "
+		if f.Bad {
+			mark = "FAULT: "
+		}
+		fmt.Fprintf(s.out, "\n%s%s\n", mark, f.What)
+		if f.Do != "" {
+			fmt.Fprintf(s.out, "  %s\n", f.Do)
+		}
+	}
+}

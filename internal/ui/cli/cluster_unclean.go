@@ -1,0 +1,142 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+)
+
+// withUnclean adds --unclean and its flags to `cluster elect`.
+func withUnclean(o *options, cmd *cobra.Command) *cobra.Command {
+	var unclean, execute bool
+	var partitions []int32
+	f := cmd.Flags()
+	f.BoolVar(&unclean, "unclean", false, "continue partitions that have no leader with their best surviving log; records may be lost")
+	f.Int32SliceVarP(&partitions, "partition", "p", nil, "with --unclean and one topic: only these partitions")
+	f.BoolVar(&execute, "execute", false, "with --unclean: make the change; otherwise it is only shown")
+	cmd.Long += "\n\nWith --unclean, partitions that have lost their majority continue with the best log on the running nodes. Records that only the " +
+		"other replicas have are lost for good, also if their nodes return. A partition without any surviving log continues empty, " +
+		"but only if you name its topic. Without --execute the command only shows its plan."
+	preferred := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, topics []string) error {
+		switch {
+		case !unclean && (f.Changed("execute") || len(partitions) > 0):
+			return errors.New("--execute and --partition need --unclean")
+		case !unclean:
+			return preferred(cmd, topics)
+		case len(partitions) > 0 && len(topics) != 1:
+			return errors.New("--partition needs exactly one topic")
+		case !f.Changed("timeout"):
+			o.timeout *= 2 // the cluster first waits for ordinary elections
+		}
+		return o.run(func(ctx context.Context, s *session, _ []string) error {
+			answer, err := electUnclean(ctx, s, topics, partitions, execute)
+			if err != nil {
+				return err
+			}
+			return showUnclean(s, answer, execute)
+		})(cmd, topics)
+	}
+	return cmd
+}
+
+func electUnclean(ctx context.Context, s *session, topics []string, partitions []int32, execute bool) (answer metadata.UncleanAnswer, err error) {
+	req := kmsg.NewPtrElectLeadersRequest()
+	req.ElectionType, req.TimeoutMillis = 1, int32(min(s.timeout.Milliseconds(), math.MaxInt32))
+	if req.UnknownTags.Set(metadata.UncleanTag, []byte{0}); execute {
+		req.UnknownTags.Set(metadata.UncleanTag, []byte{1})
+	}
+	if len(topics) > 0 {
+		all, err := s.Admin.ListTopicsWithInternal(ctx, topics...)
+		if err != nil {
+			return answer, err
+		}
+		for _, t := range all.Sorted() {
+			if t.Err != nil {
+				return answer, fmt.Errorf("%s: %w", t.Topic, t.Err)
+			}
+			asked := kmsg.ElectLeadersRequestTopic{Topic: t.Topic, Partitions: partitions}
+			if len(partitions) == 0 {
+				asked.Partitions = t.Partitions.Numbers()
+			}
+			req.Topics = append(req.Topics, asked)
+		}
+	}
+	// A server that ignores the tag would carry the election out. So it must answer the tag for no
+	// partitions first.
+	probe := *req
+	probe.Topics = []kmsg.ElectLeadersRequestTopic{}
+	if answer, err = askUnclean(ctx, s.Client, &probe); err != nil || answer.Error != "" {
+		return answer, err
+	}
+	if !execute {
+		return askUnclean(ctx, s.Client, req)
+	}
+	// The client would repeat the order at another node if this one died, and so give this one up.
+	// A request to a named node is sent once.
+	cluster, err := s.Admin.BrokerMetadata(ctx)
+	if err != nil {
+		return answer, err
+	}
+	if answer, err = askUnclean(ctx, s.Client.Broker(int(cluster.Controller)), req); err != nil {
+		err = fmt.Errorf("%w. If the recovery has begun, it goes on by itself. Start all survivors, and read the plan again before you repeat --execute", err)
+	}
+	return answer, err
+}
+
+func askUnclean(ctx context.Context, to kmsg.Requestor, req *kmsg.ElectLeadersRequest) (answer metadata.UncleanAnswer, err error) {
+	resp, err := req.RequestWith(ctx, to)
+	if err != nil {
+		return answer, err
+	}
+	err = cmp.Or(kerr.ErrorForCode(resp.ErrorCode), errors.New("the cluster's release does not know --unclean: upgrade all nodes"))
+	resp.UnknownTags.Each(func(tag uint32, b []byte) {
+		if tag == metadata.UncleanTag {
+			err = json.Unmarshal(b, &answer)
+		}
+	})
+	return answer, err
+}
+
+func showUnclean(s *session, answer metadata.UncleanAnswer, execute bool) (err error) {
+	var rows [][]string
+	for _, e := range answer.Partitions {
+		result := fmt.Sprintf("keeps at least the records below offset %d", e.End)
+		switch {
+		case e.Skipped:
+			result = "left out: no log survives"
+			err = errors.New("some partitions have no surviving log: name their topics to continue them empty")
+		case e.Empty:
+			result = "no log survives: ALL records are lost, and offsets begin at 0"
+		case e.Done:
+			result = fmt.Sprintf("recovered; records from offset %d on may be lost", e.End)
+		}
+		if e.Torn > 0 {
+			result += fmt.Sprintf("; %d open transactions were aborted, and are possibly torn", e.Torn)
+		}
+		rows = append(rows, []string{e.Topic, fmt.Sprint(e.Partition), fmt.Sprint(e.Node), fmt.Sprint(e.Lost), result})
+	}
+	switch {
+	case answer.Error != "":
+		err = errors.New(answer.Error)
+	case len(rows) == 0:
+		fmt.Fprintln(s.errs, "nothing to do: the partitions have leaders")
+	case !execute:
+		s.note("records that only the replicas under GIVES-UP have are lost for good, also if their nodes return")
+		err = errors.Join(err, errNotExecuted)
+	}
+	return errors.Join(s.print(append([]metadata.UncleanElection{}, answer.Partitions...), func() {
+		if len(rows) > 0 {
+			s.table("TOPIC PARTITION NODE GIVES-UP RESULT", rows)
+		}
+	}), err)
+}

@@ -1,0 +1,83 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/auth/certs"
+)
+
+// completeWait is how long a shell waits for the names of topics and groups.
+const completeWait = 2 * time.Second
+
+// completing lets shells complete the arguments of a command and its subcommands to the names that
+// the cluster has.
+func completing(cmd *cobra.Command) *cobra.Command {
+	for _, c := range cmd.Commands() {
+		completing(c)
+	}
+	switch use := cmd.Use; {
+	case strings.Contains(use, "create"): // takes a new name
+	case strings.Contains(use, "TOPIC"):
+		cmd.ValidArgsFunction = completion(topicNames, strings.Contains(use, "TOPIC..."))
+	case strings.Contains(use, "GROUP"):
+		cmd.ValidArgsFunction = completion(groupNames, strings.Contains(use, "GROUP..."))
+	}
+	return cmd
+}
+
+func topicNames(ctx context.Context, admin *kadm.Client) ([]string, error) {
+	topics, err := admin.ListTopics(ctx)
+	return topics.Names(), err
+}
+
+func groupNames(ctx context.Context, admin *kadm.Client) ([]string, error) {
+	groups, err := admin.ListGroups(ctx)
+	return groups.Groups(), err
+}
+
+// completion completes one name, or many. It finds none if the cluster does not answer.
+func completion(names func(context.Context, *kadm.Client) ([]string, error), many bool) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		none := cobra.ShellCompDirectiveNoFileComp
+		flag := func(name string) string {
+			value, _ := cmd.Flags().GetString(name)
+			return value
+		}
+		o := &options{profile: flag("profile"), user: flag("user")}
+		if o.useProfile(cmd) != nil {
+			return nil, none
+		}
+		o.user, o.secret = flag("user"), flag("password-file")
+		opts, err := o.login()
+		if err != nil || !many && len(args) > 0 {
+			return nil, none
+		}
+		opts = append(opts, kgo.SeedBrokers(strings.Split(flag("brokers"), ",")...), kgo.DialTimeout(completeWait), kgo.RetryTimeout(completeWait))
+		if dir := flag("certs-dir"); dir != "" {
+			secure, err := certs.Client(dir)
+			if err != nil {
+				return nil, none
+			}
+			opts = append(opts, kgo.DialTLSConfig(secure))
+		}
+		cl, err := kgo.NewClient(opts...)
+		if err != nil {
+			return nil, none
+		}
+		defer cl.Close()
+		ctx, cancel := context.WithTimeout(context.Background(), completeWait)
+		defer cancel()
+		all, err := names(ctx, kadm.NewClient(cl))
+		if err != nil && len(all) == 0 {
+			return nil, none
+		}
+		return slices.DeleteFunc(all, func(n string) bool { return !strings.HasPrefix(n, prefix) || slices.Contains(args, n) }), none
+	}
+}

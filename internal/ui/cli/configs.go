@@ -1,0 +1,136 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+func configCommand() *cobra.Command {
+	o := &options{}
+	cmd := connected(&cobra.Command{Use: "config", Short: "Show and change the configs of brokers and groups",
+		Long: "Show and change the configs of brokers and groups while the cluster runs. They have Kafka's names. " + client.OwnersHelp +
+			" For topics, use chronik topic describe and chronik topic alter."}, o)
+	cmd.AddCommand(configShow(o), configAlter(o))
+	return cmd
+}
+
+func configShow(o *options) *cobra.Command {
+	var all bool
+	cmd := &cobra.Command{Use: "show WHAT [NAME...]", Short: "Show the configs of a broker or a group", Args: cobra.MinimumNArgs(1),
+		Long:    "Show the configs that are set for a broker or a group, and where, or those with the given names. " + client.OwnersHelp,
+		Example: "  chronik config show broker:1\n  chronik config show broker:1 log.retention.ms\n  chronik config show group:readers --all",
+		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			of, err := s.Owner(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			rows, err := s.Configs(ctx, of, args[1:], all)
+			if err != nil {
+				return err
+			}
+			return s.print(rows, func() {
+				var lines [][]string
+				for _, r := range rows {
+					value := "(none)"
+					if r.Value != nil {
+						value = client.OrDash(*r.Value)
+					}
+					lines = append(lines, []string{r.Name, value, r.Source})
+				}
+				s.table("CONFIG VALUE SOURCE", lines)
+			})
+		})}
+	cmd.Flags().BoolVar(&all, "all", false, "also show configs that have their default value")
+	return cmd
+}
+
+func configAlter(o *options) *cobra.Command {
+	var e edits
+	cmd := &cobra.Command{Use: "alter WHAT --set NAME=VALUE", Short: "Change the configs of a broker, of all brokers, or of a group", Args: cobra.ExactArgs(1),
+		Long: "Change the configs of a broker, of all brokers, or of a group, at once and without a restart. " + client.OwnersHelp +
+			" A lower retention or another cleanup policy can delete records of all topics without their own. At a terminal the command only shows such a change, unless you give --execute.",
+		Example: "  chronik config alter brokers --set log.retention.ms=3d\n  chronik config alter broker:1 --unset log.retention.ms\n  chronik config alter group:readers --set consumer.session.timeout.ms=60s",
+		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			of, err := s.Owner(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			changes, err := e.list(s, of.Table)
+			if err != nil {
+				return err
+			}
+			if !e.dry && e.do.mustShow(s) {
+				rows, err := s.OwnerAlterations(ctx, of, changes)
+				if err != nil {
+					return err
+				}
+				if e.do.given || slices.ContainsFunc(rows, func(r client.Alteration) bool { return r.Loses }) {
+					return s.showAlter(rows)
+				}
+			}
+			if err := s.AlterOrCheck(ctx, of.Kind, []string{of.Name}, e.dry, changes...); err != nil {
+				return err
+			}
+			s.NoteInert(of.Table, changes)
+			if e.dry {
+				fmt.Fprintf(s.errs, "%s could be altered\n", of)
+			} else {
+				fmt.Fprintf(s.errs, "%s altered\n", of)
+			}
+			return nil
+		})}
+	e.flags(cmd.Flags())
+	return cmd
+}
+
+// edits are the flags that change configs.
+type edits struct {
+	set, unset, add, remove []string
+	dry                     bool
+	do                      consent
+}
+
+func (e *edits) flags(f *pflag.FlagSet) {
+	f.StringArrayVar(&e.set, "set", nil, "set a config, name=value, for example retention.bytes=10GiB; may be repeated")
+	f.StringArrayVar(&e.unset, "unset", nil, "reset a config to its default; may be repeated")
+	f.StringArrayVar(&e.add, "append", nil, "add values to a list, name=value; may be repeated")
+	f.StringArrayVar(&e.remove, "subtract", nil, "remove values from a list, name=value; may be repeated")
+	f.BoolVar(&e.dry, "dry-run", false, "only check the request")
+	e.do.flag(f)
+}
+
+// list returns the changes that the flags ask for.
+func (e *edits) list(s *session, table *config.Table) (changes []kadm.AlterConfig, err error) {
+	for _, group := range []struct {
+		args []string
+		op   kadm.IncrementalOp
+	}{{e.set, kadm.SetConfig}, {e.add, kadm.AppendConfig}, {e.remove, kadm.SubtractConfig}} {
+		values, err := pairs(group.args)
+		if err == nil {
+			err = s.FromTyped(table, values)
+		}
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range slices.Sorted(maps.Keys(values)) {
+			changes = append(changes, kadm.AlterConfig{Op: group.op, Name: name, Value: values[name]})
+		}
+	}
+	for _, name := range e.unset {
+		changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name})
+	}
+	if len(changes) == 0 {
+		return nil, errors.New("nothing to change: give --set, --unset, --append or --subtract")
+	}
+	return changes, nil
+}

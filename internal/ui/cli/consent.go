@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+
+	"github.com/spf13/pflag"
+)
+
+// consent is the flag --execute of commands whose effect can't be undone. At a terminal such a
+// command only shows its planned changes, until the flag is given. In a script it acts without the
+// flag, with a warning, because scripts that are older than the flag must go on working.
+type consent struct {
+	given bool // the flag was given, as true or false
+	yes   bool
+}
+
+var _ pflag.Value = (*consent)(nil)
+
+func (c *consent) String() string { return strconv.FormatBool(c.yes) }
+func (c *consent) Type() string   { return "bool" }
+
+// Set implements pflag.Value.
+func (c *consent) Set(text string) (err error) {
+	c.given = true
+	c.yes, err = strconv.ParseBool(text)
+	return err
+}
+
+const consentHelp = "This can't be undone. At a terminal the command only shows its plan, unless you give --execute. In a script it acts at once, " +
+	"unless you give --execute=false."
+
+func (c *consent) flag(f *pflag.FlagSet) {
+	f.VarPF(c, "execute", "", "make the change; with =false, only show it").NoOptDefVal = "true"
+}
+
+var errNotExecuted = errors.New("nothing was changed: --execute does it")
+
+// mayAct reports whether a command may make its change. Otherwise it only shows the change.
+func (s *session) mayAct(c *consent) bool {
+	switch {
+	case c.given:
+		return c.yes
+	case s.typed:
+		return false
+	}
+	fmt.Fprintln(s.errs, "warning: this can't be undone. Scripts should give --execute; at a terminal the command only shows its plan without it")
+	return true
+}
+
+// mustShow reports whether a command that is often harmless must first work out its effects: the
+// change may lose records, or be only shown.
+func (c *consent) mustShow(s *session) bool { return c.given && !c.yes || !c.given && s.typed }
+
+// typedByHand reports whether a person typed the command: its input is a terminal, and it leads its
+// own process group. Interactive shells give each command a process group; the commands of a script
+// that was started at a terminal share the script's.
+func typedByHand(in io.Reader) bool {
+	f, ok := in.(*os.File)
+	return ok && leadsTerminal(f)
+}

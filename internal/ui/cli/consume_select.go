@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/search"
+)
+
+// kcatOffset matches the values of -o in kcat and rpk, where it says where to begin.
+var kcatOffset = regexp.MustCompile(`^(?:[-+]?\d+|s?@\d+|beginning|start|end)$`)
+
+// readSelection reads the flags that choose records.
+func (c *consuming) readSelection() error {
+	c.wanted, c.untilEnd = search.Parse(c.where), c.untilEnd || c.until != ""
+	switch {
+	case kcatOffset.MatchString(c.output):
+		return fmt.Errorf("-o is the output, table or json: to begin there, give --from %s", strings.Replace(c.output, "s@", "@", 1))
+	case c.until != "" && (c.group != "" || c.share.group != ""):
+		return errors.New("--until can't be used with --group or --share, because other members may read the rest: use --count")
+	case c.wanted != nil && c.share.group != "":
+		return errors.New("--where can't be used with --share: the other jobs would be taken, and never printed")
+	}
+	return nil
+}
+
+// stops returns the offsets that --until means in the partitions that are read, nil without it.
+func (r *reader) stops(ctx context.Context, from client.Places) (map[int32]int64, error) {
+	if r.c.until == "" {
+		return nil, nil
+	}
+	until, err := r.s.Lookup(ctx, from.Topic, r.c.until, r.c.partitions)
+	if err != nil {
+		return nil, fmt.Errorf("--until: %w", err)
+	}
+	if err := until.Check(func(client.Place) bool { return true }); err != nil {
+		r.s.note("--until " + err.Error())
+	}
+	stops := map[int32]int64{}
+	for _, p := range until.All {
+		stops[p.Partition] = p.At
+	}
+	if !slices.ContainsFunc(from.All, func(p client.Place) bool { return p.At < stops[p.Partition] }) {
+		r.s.note(fmt.Sprintf("%s has no records from %s until %s", from.Topic, from.Text, r.c.until))
+	}
+	return stops, nil
+}
+
+// doubtAfter is after how many records without a match a search's likely mistakes are named.
+const doubtAfter = 1000
+
+// wants reports whether a record matches --where. The search sees the fields of a record with a
+// schema also if its bytes are printed.
+func (r *reader) wants(ctx context.Context, rec *kgo.Record) bool {
+	if r.c.wanted == nil {
+		return true
+	}
+	if r.searched++; r.searched == doubtAfter && r.printed == 0 && !r.c.untilEnd {
+		r.explainSearch()
+	}
+	if !r.c.schemas.on {
+		rec = new(*rec)
+		r.c.schemas.decode(ctx, r.s, rec)
+	}
+	return r.c.wanted.Match(rec)
+}
+
+// explainSearch tells the user how --where was read, and its likely mistakes so far.
+func (r *reader) explainSearch() {
+	if r.c.wanted == nil {
+		return
+	}
+	for _, text := range append([]string{r.c.wanted.Reading()}, r.c.wanted.Doubts()...) {
+		r.s.note("--where: " + text)
+	}
+	if r.c.group != "" {
+		r.s.note("the group's offsets also pass the records that --where leaves out")
+	}
+}

@@ -1,0 +1,141 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+// sharing is the part of chronik consume that takes jobs as a member of a share group.
+type sharing struct {
+	group, ack string // the flags
+	status     kgo.AckStatus
+	// failed is the error of an acknowledgement that the user has not heard of yet.
+	failed atomic.Pointer[error]
+}
+
+func (c *consuming) shareOptions() ([]kgo.Opt, error) {
+	sh := &c.share
+	sh.status = map[string]kgo.AckStatus{"": kgo.AckAccept, "accept": kgo.AckAccept, "release": kgo.AckRelease, "reject": kgo.AckReject}[strings.ToLower(sh.ack)]
+	alter := "chronik config alter group:" + sh.group + " --set "
+	switch {
+	case sh.group == "":
+		return nil, errors.New("give the name of a share group: --share GROUP")
+	case sh.status == 0:
+		return nil, fmt.Errorf("--ack is accept, release or reject, not %q", sh.ack)
+	case c.group != "" || len(c.partitions) > 0 || c.untilEnd:
+		return nil, errors.New("--share can't be used with --group, --partition or --until-end: the share group decides who gets which record. To stop, use --count")
+	case sh.status == kgo.AckRelease && c.count <= 0:
+		return nil, errors.New("--ack release needs --count: each delivery uses up one of a record's attempts. To look at the records, leave out --share")
+	case c.from != "":
+		return nil, errors.New("--from can't be used with --share. For a new group, use " + alter + "share.auto.offset.reset=earliest; for one that exists, chronik group seek")
+	case c.isolation != "all":
+		return nil, errors.New("--isolation can't be used with --share, because it applies to the whole group: use " + alter + "share.isolation.level=read_committed")
+	}
+	// A record that is taken and not printed uses up one of its deliveries. So nothing is fetched
+	// ahead. The client then asks one node at a time, and must not wait long at an idle one.
+	most := int32(500)
+	if c.count > 0 {
+		most = 1
+	}
+	return []kgo.Opt{kgo.ShareGroup(sh.group), kgo.ConsumeTopics(c.topics...), kgo.ShareMaxRecords(most), kgo.ShareMaxRecordsStrict(), kgo.FetchMaxWait(50 * time.Millisecond),
+		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
+			if err := results.Error(); err != nil {
+				sh.failed.Store(&err)
+			}
+		})}, nil
+}
+
+// checkQueue finds the mistakes after which the client would wait for ever, and not say why.
+func (r *reader) checkQueue(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, r.c.timeout)
+	defer cancel()
+	for _, topic := range r.c.topics {
+		if _, err := r.s.Topic(ctx, topic); err != nil {
+			return err
+		}
+	}
+	if found, _ := r.s.DescribeGroups(ctx, []string{r.c.share.group}); len(found) > 0 && found[0].Type != client.ShareGroup {
+		return fmt.Errorf("%s is a group of another type: choose another name, use --group, or remove it with chronik group delete", r.c.share.group)
+	}
+	return nil
+}
+
+// noteAbsence tells the user if the group does not exist after --timeout. The client tries on.
+func (r *reader) noteAbsence(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(r.c.timeout):
+		if _, err := r.s.DescribeGroups(ctx, []string{r.c.share.group}); errors.Is(err, kerr.GroupIDNotFound) && ctx.Err() == nil {
+			r.s.note("still waiting to join the share group, for which all nodes must run 0.4.0 or later: chronik cluster status shows their versions and problems")
+		}
+	}
+}
+
+// takeJobs prints records, and acknowledges them once they are written.
+func (r *reader) takeJobs(ctx context.Context) error {
+	if err := r.checkQueue(ctx); err != nil {
+		return err
+	}
+	if r.c.count <= 0 && r.c.share.ack == "" {
+		r.s.note("jobs are accepted once they are printed, also if no program reads them: --count 1 takes one at a time")
+	}
+	watched, stop := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() { r.noteAbsence(watched) })
+	defer func() { stop(); watcher.Wait() }()
+	for !r.finished() {
+		if ctx.Err() != nil {
+			return r.interrupted()
+		}
+		fetches := r.source.PollRecords(ctx, max(r.c.count-r.printed, 0))
+		var err error
+		for rec := range fetches.RecordsAll() {
+			err = cmp.Or(err, r.print(ctx, rec))
+		}
+		if err = cmp.Or(err, r.flush()); err != nil {
+			return errors.Join(err, r.acknowledge(ctx, kgo.AckRelease))
+		}
+		if err := r.acknowledge(ctx, r.c.share.status); err != nil {
+			if r.finished() || ctx.Err() != nil {
+				return err
+			}
+			r.s.note(err.Error())
+		}
+		for _, e := range fetches.Errors() {
+			switch {
+			case ctx.Err() != nil:
+			case comesBack(e.Err):
+				r.s.note("trying again: " + e.Err.Error())
+			default:
+				return fmt.Errorf("%s: %w", cmp.Or(e.Topic, r.c.share.group), e.Err)
+			}
+		}
+	}
+	return nil
+}
+
+// acknowledge answers for the last poll's records and waits for the outcome, also after Ctrl-C.
+func (r *reader) acknowledge(ctx context.Context, status kgo.AckStatus) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.c.timeout)
+	defer cancel()
+	r.source.MarkAcks(status)
+	err := r.source.FlushAcks(ctx)
+	if failed := r.c.share.failed.Swap(nil); failed != nil {
+		err = *failed
+	}
+	if err != nil {
+		return fmt.Errorf("the last records may be delivered again, because their acknowledgement failed: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,270 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/importer"
+)
+
+func groupCommand() *cobra.Command {
+	o := &options{}
+	cmd := connected(&cobra.Command{Use: "group", Short: "Show consumer, share and streams groups, and move their offsets"}, o)
+	cmd.AddCommand(groupList(o), groupLags(o), groupDescribe(o), groupOffsets(o), groupSeek(o), groupDelete(o))
+	return cmd
+}
+
+func groupList(o *options) *cobra.Command {
+	var states, types []string
+	cmd := &cobra.Command{Use: "list [PATTERN...]", Aliases: []string{"ls"}, Short: "List groups", Long: "List all groups, or those that fit a pattern. " + patternHelp,
+		RunE: o.run(func(ctx context.Context, s *session, patterns []string) error {
+			rows, failed := s.Groups(ctx, states, types)
+			fits := matcher(patterns...)
+			rows = slices.DeleteFunc(rows, func(g client.Group) bool { return !fits(g.Group) })
+			err := s.print(rows, func() {
+				var lines [][]string
+				for _, r := range rows {
+					lines = append(lines, []string{r.Group, client.OrDash(r.Type), client.OrDash(r.State), client.OrDash(r.ProtocolType), fmt.Sprint(r.Coordinator)})
+				}
+				s.table("GROUP TYPE STATE PROTOCOL COORDINATOR", lines)
+			})
+			return errors.Join(failed, err)
+		})}
+	cmd.Flags().StringSliceVar(&states, "state", nil, "list only groups in these states, such as Stable or Empty")
+	cmd.Flags().StringSliceVar(&types, "type", nil, "list only groups of these types: classic, consumer, share, streams")
+	return cmd
+}
+
+func groupDescribe(o *options) *cobra.Command {
+	return &cobra.Command{Use: "describe GROUP...", Short: "Show the members of groups, their partitions and their lag", Args: cobra.MinimumNArgs(1),
+		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
+			out, err := s.DescribeGroups(ctx, names)
+			if err != nil {
+				return err
+			}
+			return s.print(out, func() {
+				for i, d := range out {
+					if i > 0 {
+						fmt.Fprintln(s.out)
+					}
+					s.showGroup(d)
+				}
+			})
+		})}
+}
+
+func (s *session) showGroup(d client.GroupDetail) {
+	lag := fmt.Sprint(d.TotalLag)
+	if d.TotalLag < 0 {
+		lag = "unknown"
+	} else if d.Unknown > 0 {
+		lag = "unknown, at least " + lag
+	}
+	what, head := "group", "TOPIC PARTITION COMMITTED END LAG MEMBER ERROR"
+	if d.Type == client.ShareGroup {
+		what, head = "share group", "TOPIC PARTITION START END LAG MEMBERS ERROR"
+	} else if d.Type == client.StreamsGroup {
+		what = "streams group"
+	}
+	fmt.Fprintf(s.out, "%s %s: %s, protocol %s, coordinator %d, %d members, lag %s\n", what, d.Group, d.State, client.OrDash(d.Protocol), d.Coordinator, len(d.Members), lag)
+	for _, status := range d.Statuses {
+		fmt.Fprintln(s.out, "status:", status)
+	}
+	var lines [][]string
+	for _, m := range d.Members {
+		lines = append(lines, []string{m.Member, client.OrDash(m.Instance), client.OrDash(m.Client), client.OrDash(m.Host), fmt.Sprint(m.Assigned)})
+	}
+	if len(lines) > 0 {
+		s.table("MEMBER INSTANCE CLIENT HOST PARTITIONS", lines)
+	}
+	lines = nil
+	for _, t := range d.Tasks {
+		lines = append(lines, []string{t.Name(), t.Role, client.Number(t.Lag), client.OrDash(t.Client), t.Member})
+	}
+	if len(lines) > 0 {
+		s.table("TASK ROLE LAG CLIENT MEMBER", lines)
+	}
+	lines = nil
+	for _, p := range d.Partitions {
+		if d.Type == client.ShareGroup {
+			p.Member = fmt.Sprint(p.Members)
+		}
+		lines = append(lines, []string{p.Topic, fmt.Sprint(p.Partition), client.Number(p.Committed), client.Number(p.End), client.Number(p.Lag), client.OrDash(p.Member), client.OrDash(p.Error)})
+	}
+	if len(lines) > 0 {
+		s.table(head, lines)
+	}
+}
+
+type committedRow struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"`
+	Epoch     int32  `json:"leader_epoch"`
+	Metadata  string `json:"metadata"`
+}
+
+func groupOffsets(o *options) *cobra.Command {
+	return &cobra.Command{Use: "offsets GROUP", Short: "Show the offsets that a group has committed, or where a share group's unfinished records start", Args: cobra.ExactArgs(1),
+		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			all, _, err := s.GroupOffsets(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			rows := []committedRow{}
+			var errs []error
+			for _, r := range all.Sorted() {
+				if r.Err != nil {
+					errs = append(errs, fmt.Errorf("%s-%d: %w", r.Topic, r.Partition, r.Err))
+					continue
+				}
+				rows = append(rows, committedRow{r.Topic, r.Partition, r.At, r.LeaderEpoch, r.Metadata})
+			}
+			err = s.print(rows, func() {
+				var lines [][]string
+				for _, r := range rows {
+					lines = append(lines, []string{r.Topic, fmt.Sprint(r.Partition), fmt.Sprint(r.Offset), client.Number(int64(r.Epoch)), client.OrDash(r.Metadata)})
+				}
+				s.table("TOPIC PARTITION OFFSET EPOCH METADATA", lines)
+			})
+			return errors.Join(append(errs, err)...)
+		})}
+}
+
+func groupSeek(o *options) *cobra.Command {
+	var topics []string
+	var to, other, file string
+	var by int64
+	var partitions []int32
+	var execute, share bool
+	cmd := &cobra.Command{Use: "seek GROUP --to POSITION", Short: "Move a group's committed offsets", Args: cobra.ExactArgs(1),
+		Long: "Move a group's committed offsets. The group must have no members. Without --execute the command only shows the planned changes. " + client.PositionHelp +
+			". --by moves each offset forward or back from its committed value. --to-group and --to-file take the offsets from elsewhere. " +
+			"A group that does not exist is created: as a share group with --share, or if its name has configs of share groups, and otherwise as a consumer group.",
+		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			g, err := s.Seeker(ctx, args[0], share)
+			if err != nil {
+				return err
+			}
+			var rows []client.Seek
+			given, err := givenOffsets(ctx, s, other, file)
+			if other == "" && file == "" {
+				rows, err = s.PlanSeek(ctx, g, topics, partitions, to, by)
+			} else if err == nil {
+				rows, err = s.PlanSeekTo(ctx, g, topics, partitions, given)
+			}
+			if err != nil {
+				return err
+			}
+			if err := s.print(rows, func() {
+				var lines [][]string
+				for _, r := range rows {
+					lines = append(lines, []string{r.Topic, fmt.Sprint(r.Partition), client.Number(r.From), fmt.Sprint(r.To)})
+				}
+				s.table("TOPIC PARTITION FROM TO", lines)
+			}); err != nil {
+				return err
+			}
+			if !execute {
+				fmt.Fprintln(s.errs, "nothing was changed: --execute does it")
+				return nil
+			}
+			if err := s.Seek(ctx, g, rows); err != nil {
+				return err
+			}
+			fmt.Fprintf(s.errs, "%d offsets of group %s moved\n", len(rows), args[0])
+			return nil
+		})}
+	f := cmd.Flags()
+	f.StringSliceVarP(&topics, "topic", "t", nil, "only these topics; default: all for which the group has committed offsets")
+	f.Int32SliceVarP(&partitions, "partition", "p", nil, "only these partitions")
+	f.StringVar(&to, "to", "", "the position to move to")
+	f.StringVar(&other, "to-group", "", "move to the offsets of this group")
+	f.StringVar(&file, "to-file", "", "move to the offsets in this file: the output of chronik group offsets, or lines of topic, partition and offset; - is standard input")
+	f.Int64Var(&by, "by", 0, "move this many records forward, or back if negative")
+	f.BoolVar(&share, "share", false, "the group is a share group, also if it does not exist yet")
+	f.BoolVar(&execute, "execute", false, "make the change")
+	cmd.MarkFlagsMutuallyExclusive("to", "by", "to-group", "to-file")
+	cmd.MarkFlagsOneRequired("to", "by", "to-group", "to-file")
+	return cmd
+}
+
+// givenOffsets returns the offsets of a group or in a file, and nil if neither is named.
+func givenOffsets(ctx context.Context, s *session, group, file string) (all kadm.Offsets, err error) {
+	switch {
+	case group != "":
+		committed, _, err := s.GroupOffsets(ctx, group)
+		if err = cmp.Or(err, committed.Error()); err != nil || len(committed) == 0 {
+			return nil, fmt.Errorf("group %s: %w", group, cmp.Or(err, errors.New("it has no offsets: chronik group list shows all groups")))
+		}
+		return committed.Offsets(), nil
+	case file != "":
+		raw, err := readInput(config.ExpandHome(file), s.in)
+		if err != nil {
+			return nil, err
+		}
+		if all, err = importer.Offsets(raw); err != nil {
+			return nil, fmt.Errorf("%s: %w", file, err)
+		}
+	}
+	return all, nil
+}
+
+func groupDelete(o *options) *cobra.Command {
+	var do deletion
+	cmd := &cobra.Command{Use: "delete GROUP...", Short: "Delete groups and their offsets", Args: cobra.MinimumNArgs(1),
+		Long: "Delete groups and their offsets. The groups must have no members. " + consentHelp,
+		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			names, err := do.names(ctx, s, args, groupNames)
+			if len(names) == 0 {
+				return err
+			}
+			if !s.mayAct(&do.consent) {
+				return s.showDeleteGroups(ctx, names)
+			}
+			all, err := s.Admin.DeleteGroups(ctx, names...)
+			if err != nil {
+				return err
+			}
+			var errs []error
+			for _, r := range all.Sorted() {
+				if r.Err != nil {
+					errs = append(errs, fmt.Errorf("%s: %w", r.Group, r.Err))
+					continue
+				}
+				fmt.Fprintf(s.errs, "%s deleted\n", r.Group)
+			}
+			return errors.Join(errs...)
+		})}
+	do.flags(cmd)
+	return cmd
+}
+
+// showDeleteGroups shows the offsets that would be deleted with the groups.
+func (s *session) showDeleteGroups(ctx context.Context, names []string) error {
+	groups, err := s.DescribeGroups(ctx, names)
+	if err != nil {
+		return err
+	}
+	return errors.Join(s.print(groups, func() {
+		var lines [][]string
+		for _, g := range groups {
+			offsets := 0
+			for _, p := range g.Partitions {
+				if p.Committed >= 0 {
+					offsets++
+				}
+			}
+			lines = append(lines, []string{g.Group, client.OrDash(g.State), fmt.Sprint(len(g.Members)), fmt.Sprint(offsets)})
+		}
+		s.table("GROUP STATE MEMBERS OFFSETS", lines)
+	}), errNotExecuted)
+}

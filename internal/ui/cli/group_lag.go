@@ -1,0 +1,56 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+func groupLags(o *options) *cobra.Command {
+	return &cobra.Command{Use: "lag [GROUP...]", Short: "Show how far groups are behind, all of them or some",
+		Long: "Show for each group and topic how many records the group has not committed or finished yet. Without groups, all are shown. chronik group describe shows each partition.",
+		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
+			var errs []error
+			if len(names) == 0 {
+				all, err := s.Groups(ctx, nil, nil)
+				errs = append(errs, err)
+				for _, g := range all {
+					if g.Reads() {
+						names = append(names, g.Group)
+					}
+				}
+			}
+			rows, lines := []client.GroupLag{}, [][]string{}
+			if len(names) > 0 {
+				groups, err := s.DescribeGroups(ctx, names)
+				errs = append(errs, err)
+				for _, g := range groups {
+					row := client.LagOf(g)
+					rows, lines = append(rows, row), append(lines, lagLines(row)...)
+				}
+			}
+			return errors.Join(append(errs, s.print(rows, func() { s.table("GROUP STATE MEMBERS TOPIC PARTITIONS LAG", lines) }))...)
+		})}
+}
+
+// lagLines returns the lines of a group in the table.
+func lagLines(g client.GroupLag) (lines [][]string) {
+	head := []string{g.Group, client.OrDash(g.State), fmt.Sprint(g.Members)}
+	if len(g.Topics) == 0 {
+		return [][]string{append(head, "-", "0", "0")}
+	}
+	for _, t := range g.Topics {
+		lag := fmt.Sprint(t.Lag)
+		if t.Lag < 0 {
+			lag = "unknown"
+		} else if t.Unknown > 0 {
+			lag = fmt.Sprintf("%d, unknown in %d", t.Lag, t.Unknown)
+		}
+		lines = append(lines, append(head[:3:3], t.Topic, fmt.Sprint(t.Partitions), lag))
+	}
+	return lines
+}

@@ -1,0 +1,167 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+func linkCommand() *cobra.Command {
+	o := &options{}
+	cmd := &cobra.Command{Use: "link", Short: "Copy topics from another cluster with their offsets, to move here or to keep a standby"}
+	cmd.AddCommand(linkCreate(o), linkStatus(o), linkVerify(o), linkPromote(o), linkAdopt(o), linkDelete(o),
+		linkSwitch(o, "pause", "Stop copying for now; the mirrors stay readable"), linkSwitch(o, "resume", "Go on copying"))
+	return connected(cmd, o)
+}
+
+// sourceTime is how long a node may wait for the source before it answers a command.
+const sourceTime = 30 * time.Second
+
+// linkAction returns the function of a command whose arguments are a link and topics. Its work has no
+// time limit as a whole.
+func (o *options) linkAction(what *metadata.LinkCommand, work func(context.Context, *session) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		what.Verb, what.Name, what.Topics = cmd.Name(), args[0], slices.Compact(slices.Sorted(slices.Values(args[1:])))
+		if cmd.Flag("all") != nil && what.All == (len(what.Topics) > 0) {
+			return errors.New("give either the names of topics or --all")
+		}
+		if err := metadata.CheckLinkName(what.Name); err != nil {
+			return err
+		}
+		s, ctx, end, err := o.open(cmd, true, kgo.RequestTimeoutOverhead(sourceTime+5*time.Second))
+		if err != nil {
+			return err
+		}
+		defer end()
+		return work(ctx, s)
+	}
+}
+
+func sendLinkCommand(ctx context.Context, s *session, what metadata.LinkCommand) (*metadata.LinkResult, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout+sourceTime)
+	defer cancel()
+	result, err := s.ExecuteLinkCommand(ctx, what)
+	for i := 0; err == nil && i < len(result.Notes); i++ {
+		s.note(result.Notes[i])
+	}
+	return result, err
+}
+
+// executeAndPrint sends a command, and prints the topics that it concerns.
+func executeAndPrint(what *metadata.LinkCommand, done string) func(context.Context, *session) error {
+	return func(ctx context.Context, s *session) error {
+		result, err := sendLinkCommand(ctx, s, *what)
+		if err != nil {
+			return err
+		}
+		err = s.print(result, func() {
+			var lines [][]string
+			for _, t := range result.Topics {
+				size := "-"
+				if what.Verb == "create" {
+					size = fmt.Sprint(t.Offsets)
+				}
+				lines = append(lines, []string{t.Name, fmt.Sprint(t.Partitions), size})
+			}
+			if lines != nil {
+				s.table("TOPIC PARTITIONS OFFSETS", lines)
+			}
+		})
+		if what.Execute {
+			fmt.Fprintf(s.errs, "link %s %s\n", what.Name, done)
+		} else {
+			fmt.Fprintln(s.errs, errNotExecuted)
+		}
+		return err
+	}
+}
+
+func executeFlag(cmd *cobra.Command, what *metadata.LinkCommand) *cobra.Command {
+	cmd.Flags().BoolVar(&what.Execute, "execute", false, "make the change; without it, only check and show it")
+	return cmd
+}
+
+func linkCreate(o *options) *cobra.Command {
+	var what metadata.LinkCommand
+	var rate string
+	cmd := &cobra.Command{Use: "create NAME", Short: "Begin to copy the cluster that NAME.properties in the nodes' --links-dir names, or replace a link's settings", Args: cobra.ExactArgs(1),
+		PreRunE: func(*cobra.Command, []string) (err error) {
+			if what.Settings.Rate, err = config.ParseBytes(rate); err != nil {
+				return fmt.Errorf("--rate: %w", err)
+			}
+			return what.Settings.Check()
+		},
+		RunE: o.linkAction(&what, executeAndPrint(&what, "is set up; chronik link status shows its progress"))}
+	f := cmd.Flags()
+	f.StringVar(&what.Settings.Topics, "topics", "", "a regular expression for the whole names of the topics, also of later ones")
+	f.StringVar(&what.Settings.Exclude, "exclude", "", "a regular expression for topics to leave out")
+	f.StringVar(&what.Settings.Groups, "groups", "", "a regular expression for the groups whose offsets are copied")
+	f.BoolVar(&what.Settings.ACLs, "acls", false, "copy all ACLs of topics, groups and transactional ids")
+	f.StringVar(&rate, "rate", "0", "bytes a second that each node may fetch, such as 50MB; 0 sets no limit")
+	return executeFlag(cmd, &what)
+}
+
+func linkSwitch(o *options, verb, short string) *cobra.Command {
+	what := metadata.LinkCommand{Execute: true}
+	return &cobra.Command{Use: verb + " NAME", Short: short, Args: cobra.ExactArgs(1), RunE: o.linkAction(&what, executeAndPrint(&what, verb+"d"))}
+}
+
+func linkDelete(o *options) *cobra.Command {
+	var what metadata.LinkCommand
+	return executeFlag(&cobra.Command{Use: "delete NAME", Short: "Delete a link without mirrors; its promoted topics and its ACLs stay", Args: cobra.ExactArgs(1),
+		RunE: o.linkAction(&what, executeAndPrint(&what, "deleted"))}, &what)
+}
+
+func linkAdopt(o *options) *cobra.Command {
+	var what metadata.LinkCommand
+	cmd := &cobra.Command{Use: "adopt NAME [TOPIC...]", Short: "Make topics mirrors of their promoted copies, without copying their records again", Args: cobra.MinimumNArgs(1),
+		RunE: o.linkAction(&what, executeAndPrint(&what, "copies these topics, which are read-only here"))}
+	cmd.Flags().BoolVar(&what.All, "all", false, "all topics of which the source has a promoted copy")
+	return executeFlag(cmd, &what)
+}
+
+func linkStatus(o *options) *cobra.Command {
+	return &cobra.Command{Use: "status [NAME]", Short: "Show the mirrors, their lag, and what is left out", Args: cobra.MaximumNArgs(1),
+		Long: "Show the mirrors, their lag, and what is left out. With a name, -o json has each partition too.",
+		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			links, err := s.DescribeLinks(ctx, cmp.Or(args...))
+			if err != nil {
+				return err
+			}
+			return s.print(links, func() {
+				if len(links) == 0 {
+					fmt.Fprintln(s.out, "there are no links")
+				}
+				for _, l := range links {
+					fmt.Fprintf(s.out, "%s\n\n", l.Summary())
+					printMirrors(s, l)
+					s.printFindings(l.Findings())
+				}
+			})
+		})}
+}
+
+func printMirrors(s *session, l client.Link) {
+	var lines [][]string
+	for _, m := range l.Mirrors {
+		lag, age := fmt.Sprint(m.Lag), client.LagTime(m.Progress).String()
+		if !m.ReadOnly() || l.Paused {
+			m.Waits = ""
+		}
+		if !m.ReadOnly() {
+			lag, age, m.Failure = "-", "-", ""
+		}
+		lines = append(lines, []string{m.Name, l.State(m), lag, age, client.OrDash(cmp.Or(m.Failure, m.Waits, m.Note))})
+	}
+	s.table("TOPIC STATE LAG AGE NOTE", lines)
+}

@@ -1,0 +1,129 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+func linkPromote(o *options) *cobra.Command {
+	var what metadata.LinkCommand
+	cmd := &cobra.Command{Use: "promote NAME [TOPIC...]", Short: "Make mirrors writable, once they have all records and offsets of their stopped source", Args: cobra.MinimumNArgs(1),
+		PreRunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flag("skip").Changed && !what.Force {
+				return errors.New("--skip needs --force")
+			}
+			return nil
+		},
+		RunE: o.linkAction(&what, func(ctx context.Context, s *session) error { return promote(ctx, s, what) })}
+	f := cmd.Flags()
+	f.BoolVar(&what.All, "all", false, "all mirrors of the link")
+	f.BoolVar(&what.Force, "force", false, "do not ask the source: what was not copied is lost, and open transactions are aborted")
+	f.Int64Var(&what.Skip, "skip", 100_000_000, "with --force: how many offsets each partition leaves out, so that none of the lost ones is used again")
+	return executeFlag(cmd, &what)
+}
+
+// insist repeats try after errors, for --timeout.
+func insist[T any](ctx context.Context, s *session, try func() (T, error)) (T, error) {
+	for began := time.Now(); ; {
+		v, err := try()
+		if err == nil || time.Since(began) > s.timeout || clock.Sleep(ctx, clock.System{}, 300*time.Millisecond) != nil {
+			return v, err
+		}
+	}
+}
+
+// describeLink describes a link with only some of its topics, whose names are sorted, or with all.
+func describeLink(ctx context.Context, s *session, name string, topics []string) (client.Link, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	links, err := s.DescribeLinks(ctx, name)
+	if err != nil {
+		return client.Link{}, err
+	}
+	l := links[0]
+	l.Mirrors = slices.DeleteFunc(l.Mirrors, func(m metadata.MirrorStatus) bool {
+		_, named := slices.BinarySearch(topics, m.Name)
+		return !named && len(topics) > 0
+	})
+	for i, topic := range topics {
+		if i == len(l.Mirrors) || l.Mirrors[i].Name != topic {
+			return l, fmt.Errorf("%q is no mirror of link %s: chronik link status %[2]s lists them", topic, name)
+		}
+	}
+	return l, nil
+}
+
+func promote(ctx context.Context, s *session, what metadata.LinkCommand) error {
+	result, err := sendLinkCommand(ctx, s, what)
+	if err != nil {
+		return err
+	}
+	versions := map[string]int64{}
+	for _, t := range result.Topics {
+		versions[t.Name] = t.Version
+	}
+	names := slices.Sorted(maps.Keys(versions))
+	underWay := func(m metadata.MirrorStatus) bool {
+		return m.Version < versions[m.Name] || m.Stage == metadata.Draining || m.Stage == metadata.Promoting
+	}
+	for began := time.Now(); ; {
+		l, err := insist(ctx, s, func() (client.Link, error) { return describeLink(ctx, s, what.Name, names) })
+		if err != nil {
+			return fmt.Errorf("stopped waiting, and the cluster goes on: %w", err)
+		}
+		done := !what.Execute || !slices.ContainsFunc(l.Mirrors, underWay)
+		awaited := names
+		if done {
+			awaited = nil
+		}
+		for _, note := range l.PromotionNotes(awaited) {
+			s.note(note)
+		}
+		if done {
+			return printPromotion(s, l, what)
+		}
+		_ = clock.Sleep(ctx, clock.System{}, min(100*time.Millisecond+time.Since(began)/20, time.Second)) // The next request fails too.
+	}
+}
+
+func printPromotion(s *session, l client.Link, what metadata.LinkCommand) error {
+	err := s.print(l.Mirrors, func() {
+		if printMirrors(s, l); !what.Force {
+			return
+		}
+		var lines [][]string
+		for _, m := range l.Mirrors {
+			for _, p := range m.Partitions {
+				line := []string{m.Name, fmt.Sprint(p.Index), fmt.Sprint(p.End), fmt.Sprint(p.Lag), config.Milliseconds(p.LagMs).String(), fmt.Sprint(p.Open)}
+				if p.End < 0 {
+					line = append(line[:2], "?", "?", "?", "?")
+				}
+				lines = append(lines, line)
+			}
+		}
+		fmt.Fprint(s.out, "\nThe source's records from the offset LOST-FROM on are lost: AT-LEAST so many, written WITHIN this time before the promotion.\n\n")
+		s.table("TOPIC PARTITION LOST-FROM AT-LEAST WITHIN ABORTED-TRANSACTIONS", lines)
+	})
+	if !what.Execute {
+		fmt.Fprintln(s.errs, errNotExecuted)
+		for _, m := range l.Mirrors {
+			if !what.Force && l.State(m) == "failed" {
+				err = errors.Join(err, fmt.Errorf("%s has failed, so only --force promotes it", m.Name))
+			}
+		}
+	} else if i := slices.IndexFunc(l.Mirrors, func(m metadata.MirrorStatus) bool { return m.ReadOnly() }); i >= 0 {
+		return fmt.Errorf("%s is still a mirror: %s", l.Mirrors[i].Name, l.Mirrors[i].Note)
+	}
+	return err
+}

@@ -1,0 +1,94 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+
+	"github.com/spf13/cobra"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+)
+
+// comparedTopic is a line of link verify.
+type comparedTopic struct {
+	Topic      string `json:"topic"`
+	Equal      int64  `json:"equal"`
+	Compacted  int64  `json:"compacted"`
+	Lag        int64  `json:"lag"`
+	Difference string `json:"difference,omitempty"`
+}
+
+// verdict returns nil if a topic in a state equals its source, or is catching up with it.
+func (t comparedTopic) verdict(state string) error {
+	switch {
+	case t.Difference != "":
+		return fmt.Errorf("%s differs from its source", t.Topic)
+	case state == "failed", t.Lag > 0 && (state == "paused" || state == "waiting"):
+		return fmt.Errorf("%s lacks %d offsets, and its state is %s: see chronik link status", t.Topic, t.Lag, state)
+	}
+	return nil
+}
+
+func linkVerify(o *options) *cobra.Command {
+	var what metadata.LinkCommand
+	return &cobra.Command{Use: "verify NAME [TOPIC...]", Short: "Compare each copied record with the source's", Args: cobra.MinimumNArgs(1),
+		Long: "Compare each copied record with the source's: offset, key, value, headers, time, and whether it was aborted. The nodes read both sides, up to the first open transaction. " +
+			"Each side compacts by itself, so records that only one side of a compacted topic has are just counted.",
+		RunE: o.linkAction(&what, func(ctx context.Context, s *session) error {
+			l, err := describeLink(ctx, s, what.Name, what.Topics)
+			if err != nil {
+				return err
+			}
+			var lines [][]string
+			var verdict error
+			if len(l.Mirrors) == 0 {
+				verdict = fmt.Errorf("link %s has no topics yet", l.Name)
+			}
+			all := []comparedTopic{}
+			for _, m := range l.Mirrors {
+				t, err := compareTopic(ctx, s, what, m)
+				if err != nil {
+					return err
+				}
+				verdict = errors.Join(verdict, t.verdict(l.State(m)))
+				all, lines = append(all, t), append(lines, []string{t.Topic, fmt.Sprint(t.Equal), fmt.Sprint(t.Compacted), fmt.Sprint(t.Lag), cmp.Or(t.Difference, "none")})
+			}
+			return cmp.Or(s.print(all, func() { s.table("TOPIC EQUAL COMPACTED LAG DIFFERENCE", lines) }), verdict)
+		})}
+}
+
+func compareTopic(ctx context.Context, s *session, what metadata.LinkCommand, m metadata.MirrorStatus) (comparedTopic, error) {
+	var mu sync.Mutex
+	t := comparedTopic{Topic: m.Name}
+	if !m.ReadOnly() {
+		t.Lag = m.Lag
+	}
+	err := objformat.Parallel(clock.System{}, len(m.Partitions), 4, func(i int) error {
+		step := what
+		step.Topics, step.Partition = []string{m.Name}, int32(i)
+		for end := int64(math.MaxInt64); step.From < end; {
+			result, err := insist(ctx, s, func() (*metadata.LinkResult, error) { return sendLinkCommand(ctx, s, step) })
+			if err != nil {
+				return fmt.Errorf("%s-%d: %w", m.Name, i, err)
+			}
+			c := result.Compared
+			step.From, end = c.Next, min(end, c.End)
+			mu.Lock()
+			if t.Equal, t.Compacted = t.Equal+c.Equal, t.Compacted+c.Compacted; c.Difference != "" {
+				t.Difference, end = fmt.Sprintf("partition %d: %s", i, c.Difference), 0
+			}
+			if step.From >= end {
+				t.Lag += c.Lag
+			}
+			mu.Unlock()
+		}
+		return nil
+	})
+	return t, err
+}

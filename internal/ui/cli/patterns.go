@@ -1,0 +1,66 @@
+package cli
+
+import (
+	"context"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+)
+
+const patternHelp = "In a pattern, * stands for any text and ? for one character. Put it in quotes, or the shell reads it."
+
+// matcher returns a function that reports whether a name fits one of the patterns. Without
+// patterns all names fit.
+func matcher(patterns ...string) func(name string) bool {
+	var all []*regexp.Regexp
+	for _, p := range patterns {
+		p = strings.NewReplacer(`\\`, `\\`, `\*`, ".*", `\?`, ".").Replace(regexp.QuoteMeta(strings.ToValidUTF8(p, "\ufffd")))
+		all = append(all, regexp.MustCompile("(?s)^"+p+"$"))
+	}
+	return func(name string) bool {
+		return len(all) == 0 || slices.ContainsFunc(all, func(p *regexp.Regexp) bool { return p.MatchString(name) })
+	}
+}
+
+// deletion has the flags of a command that deletes by names or patterns. Patterns need a flag,
+// because the name of a group may have any character.
+type deletion struct {
+	consent
+	match bool
+}
+
+func (d *deletion) flags(cmd *cobra.Command) {
+	d.flag(cmd.Flags())
+	cmd.Flags().BoolVar(&d.match, "match", false, "the names are patterns such as 'test-*'; scripts need --execute too then. Only a pattern that begins with _ finds names that do")
+}
+
+// names returns what the arguments stand for, which may be nothing.
+func (d *deletion) names(ctx context.Context, s *session, args []string, list func(context.Context, *kadm.Client) ([]string, error)) (names []string, err error) {
+	if !d.match {
+		if strings.ContainsAny(strings.Join(args, ""), "*?") {
+			s.note("names are taken as they are: with --match they are patterns")
+		}
+		return args, nil
+	}
+	d.given = true // without --execute the names are only shown
+	all, err := list(ctx, s.Admin)
+	if err != nil {
+		return nil, err
+	}
+	for _, pattern := range args {
+		fits, before := matcher(pattern), len(names)
+		for _, name := range all {
+			if fits(name) && strings.HasPrefix(name, "_") == strings.HasPrefix(pattern, "_") { // * spares _schemas
+				names = append(names, name)
+			}
+		}
+		if len(names) == before {
+			s.note("nothing matches " + pattern)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
+}

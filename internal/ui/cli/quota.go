@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+func quotaCommand() *cobra.Command {
+	o := &options{}
+	cmd := connected(&cobra.Command{Use: "quota", Short: "Limit the clients' use of each node",
+		Long: "Limit the clients' use of each node. WHO is user:NAME, client:ID, both with a comma between them, or ip:ADDRESS. " +
+			"A name of * stands for everyone without a quota of their own, and each of them may have that much."}, o)
+	cmd.AddCommand(quotaList(o), quotaSet(o))
+	return cmd
+}
+
+func quotaList(o *options) *cobra.Command {
+	return &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List all quotas", Args: cobra.NoArgs,
+		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+			rows, err := s.Quotas(ctx, nil)
+			if err != nil {
+				return err
+			}
+			var lines [][]string
+			for _, q := range rows {
+				var what []string
+				for _, k := range client.QuotaKinds {
+					if v, ok := q.Limits[k.Key]; ok {
+						what = append(what, k.Name+"="+k.Format(v))
+					}
+				}
+				lines = append(lines, []string{q.Who.String(), strings.Join(what, " ")})
+			}
+			return s.print(rows, func() { s.table("WHO QUOTAS", lines) })
+		})}
+}
+
+func quotaSet(o *options) *cobra.Command {
+	long := "Set quotas for WHO. NAME=none removes one.\n\n"
+	for _, k := range client.QuotaKinds {
+		long += fmt.Sprintf("  %-12s %s\n", k.Name, k.Unit+map[bool]string{true: ", for ip:"}[k.Key == client.ConnectionQuota])
+	}
+	return &cobra.Command{Use: "set WHO NAME=VALUE...", Short: "Set and remove quotas", Long: long, Args: cobra.MinimumNArgs(2),
+		Example: "  chronik quota set user:ann produce=10MiB fetch=20MiB\n  chronik quota set 'client:*' requests=50%\n  chronik quota set user:ann fetch=none",
+		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			who, err := client.ParseEntity(args[0])
+			if err != nil {
+				return err
+			}
+			values := map[string]*float64{}
+			for _, a := range args[1:] {
+				key, value, err := parseQuota(s, a)
+				if err != nil {
+					return err
+				}
+				if _, twice := values[key]; twice {
+					return fmt.Errorf("%s is given twice", key)
+				}
+				values[key] = value
+			}
+			return s.SetQuotas(ctx, who, values)
+		})}
+}
+
+// parseQuota reads NAME=VALUE. The value of none is nil.
+func parseQuota(s *session, text string) (key string, value *float64, err error) {
+	name, typed, ok := strings.Cut(text, "=")
+	i := slices.IndexFunc(client.QuotaKinds, func(k client.QuotaKind) bool { return name == k.Name || name == k.Key })
+	if !ok || i < 0 {
+		var names []string
+		for _, k := range client.QuotaKinds {
+			names = append(names, k.Name)
+		}
+		return "", nil, fmt.Errorf("%q is no quota: write NAME=VALUE, where NAME is one of %s", text, strings.Join(names, ", "))
+	}
+	k := client.QuotaKinds[i]
+	if typed == "none" {
+		return k.Key, nil, nil
+	}
+	v, err := s.ParseQuota(k, typed)
+	return k.Key, &v, err
+}

@@ -1,0 +1,112 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const (
+	// reachPause is the time between two attempts to connect, and sayWaiting how long they go on
+	// before the command says so.
+	reachPause = 200 * time.Millisecond
+	sayWaiting = 2 * time.Second
+)
+
+// reason returns the innermost reason of a failed connection: "connection refused".
+func reason(err error) string {
+	var errno syscall.Errno
+	var dns *net.DNSError
+	switch {
+	case errors.Is(err, errTurnedAway):
+		return errTurnedAway.Error()
+	case errors.As(err, &errno):
+		return errno.Error()
+	case errors.As(err, &dns):
+		return dns.Err
+	}
+	return err.Error()
+}
+
+// reach waits until a broker answers. It tries again while connections fail in a way that passes
+// when a cluster has started, until ctx ends.
+func (o *options) reach(ctx context.Context, cl *kgo.Client, d *dialer, errs io.Writer) error {
+	for began, said := time.Now(), false; ; {
+		err := ping(ctx, cl)
+		if _, closed := errors.AsType[*kgo.ErrFirstReadEOF](err); closed {
+			err = ping(ctx, cl) // the node may have been at its limit of connections until just now
+		}
+		if err == nil || ctx.Err() == nil && !passes(err) {
+			return err
+		}
+		if !said && ctx.Err() == nil && time.Since(began) > sayWaiting {
+			said = true
+			fmt.Fprintf(errs, "waiting for a broker (%s)\n", d)
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(reachPause):
+		}
+	}
+}
+
+// ping returns when ctx ends. The client alone goes on waiting for a broker that accepts
+// connections and does not answer.
+func ping(ctx context.Context, cl *kgo.Client) error {
+	answered := make(chan error, 1)
+	go func() { answered <- cl.Ping(ctx) }()
+	select {
+	case err := <-answered:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// passes reports whether a failed connection may succeed later: the server or its machine may be
+// starting, and have no name yet.
+func passes(err error) bool {
+	if _, closed := errors.AsType[*kgo.ErrFirstReadEOF](err); closed {
+		return false
+	}
+	var op *net.OpError
+	return errors.As(err, &op) && op.Op == "dial" || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF) || kerr.IsRetriable(err)
+}
+
+// explain returns the cause and the remedy after an attempt to reach the cluster has failed for
+// good.
+func (o *options) explain(err error, d *dialer) error {
+	if errors.Is(err, kerr.SaslAuthenticationFailed) {
+		return fmt.Errorf("%s refuses the user %q: is there such a user, and is the password in %s the right one?", o.brokers, o.user, o.secret)
+	}
+	if _, closed := errors.AsType[*kgo.ErrFirstReadEOF](err); closed {
+		return fmt.Errorf("%s closes the connection without an answer: it wants TLS (--certs-dir) or a login (--user and --password-file), or it has no TLS and --certs-dir is set", o.brokers)
+	}
+	why := d.String()
+	if why == "" && !errors.Is(err, context.DeadlineExceeded) {
+		why = reason(err)
+	}
+	if errors.Is(err, context.Canceled) {
+		return fmt.Errorf("stopped before %s has answered (%s)", o.brokers, why)
+	}
+	if !errors.Is(err, context.DeadlineExceeded) && !passes(err) {
+		return fmt.Errorf("connecting to %s: %s", o.brokers, why)
+	}
+	return o.unreachable(why)
+}
+
+// unreachable is the error after --timeout.
+func (o *options) unreachable(why string) error {
+	if why != "" {
+		why = " (" + why + ")"
+	}
+	return fmt.Errorf("no answer from %s within %v%s: is a server running there? Set its address with --brokers or %s, or wait longer with --timeout", o.brokers, o.timeout, why, BrokersVariable)
+}

@@ -1,0 +1,438 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+func reassignCommand() *cobra.Command {
+	o := &options{}
+	cmd := connected(&cobra.Command{Use: "reassign", Short: "Move partitions between nodes",
+		Long: "Move partitions between nodes. plan prints a plan, start carries it out, status shows the progress, throttle limits the traffic, and cancel moves the partitions back."}, o)
+	cmd.AddCommand(reassignPlan(o), reassignStart(o), reassignStatus(o), reassignThrottle(o), reassignCancel(o))
+	return cmd
+}
+
+// plan says which nodes should hold the replicas of partitions. It has the format of Kafka's
+// kafka-reassign-partitions, so that each tool reads the other's plans.
+type plan struct {
+	Version    int           `json:"version"`
+	Partitions []planElement `json:"partitions"`
+}
+
+type planElement struct {
+	Topic     string  `json:"topic"`
+	Partition int32   `json:"partition"`
+	Replicas  []int32 `json:"replicas"`
+}
+
+func reassignPlan(o *options) *cobra.Command {
+	var brokers []int32
+	var replication int
+	cmd := &cobra.Command{Use: "plan TOPIC... [--to 1,2,3]", Short: "Print a plan that spreads topics evenly over nodes", Args: cobra.MinimumNArgs(1),
+		Long: "Print a plan (JSON) that spreads the partitions of topics evenly over nodes. It moves as few replicas as possible.",
+		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
+			topics, err := s.Admin.ListTopicsWithInternal(ctx, names...)
+			if err != nil {
+				return err
+			}
+			named := len(brokers) > 0
+			if !named {
+				known, err := s.Admin.ListBrokers(ctx)
+				if err != nil {
+					return err
+				}
+				brokers = known.NodeIDs()
+			}
+			var parts []kadm.PartitionDetail
+			for _, t := range topics.Sorted() {
+				if t.Err != nil {
+					return fmt.Errorf("%s: %w", t.Topic, t.Err)
+				}
+				parts = append(parts, t.Partitions.Sorted()...)
+			}
+			if replication <= 0 {
+				if err := s.keepTargets(ctx, parts, named); err != nil {
+					return err
+				}
+			}
+			if !named {
+				if brokers, err = withoutAvoided(ctx, s, brokers, parts, replication); err != nil {
+					return err
+				}
+			}
+			p, err := spread(parts, brokers, replication)
+			if err != nil {
+				return err
+			}
+			e := json.NewEncoder(s.out)
+			e.SetIndent("", "  ")
+			return e.Encode(p)
+		})}
+	cmd.Flags().Int32SliceVar(&brokers, "to", nil, "the nodes to use; default: all")
+	cmd.Flags().IntVarP(&replication, "replication-factor", "r", 0, "the number of replicas that each partition should have; default: no change")
+	return cmd
+}
+
+// keepTargets gives the partitions in parts the replicas that they have once their moves have
+// ended. Behind one address all seem to have one replica, on the only node. It fails there unless
+// the cluster has listed all their replicas, and the nodes to use were named.
+func (s *session) keepTargets(ctx context.Context, parts []kadm.PartitionDetail, named bool) error {
+	var set kadm.TopicsSet
+	for _, p := range parts {
+		set.Add(p.Topic, p.Partition)
+	}
+	targets, err := s.Targets(ctx, set)
+	if err != nil && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		return err
+	}
+	missing := "--to"
+	for i, p := range parts {
+		if target, ok := targets[record.TopicPartition{Topic: p.Topic, Partition: p.Partition}]; ok {
+			parts[i].Replicas = target
+		} else {
+			missing, named = "--to and --replication-factor", false
+		}
+	}
+	if named {
+		return nil
+	}
+	if err := refuseOneAddress(ctx, s.Cluster); errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		fmt.Fprintln(s.errs, "you may not describe the cluster: if its one node stands for several (one-address mode), "+
+			"this plan leaves each partition one replica; give --to and --replication-factor then")
+	} else if err != nil {
+		return fmt.Errorf("give %s, because %w", missing, err)
+	}
+	return nil
+}
+
+// spread chooses the replicas of each partition, in three steps:
+//
+//  1. Replicas on the given nodes stay. Missing ones go to the nodes that hold the fewest.
+//  2. Single replicas move from the fullest node to the emptiest until no two nodes differ by more
+//     than one.
+//  3. The preferred leaders, which are the first of each partition's replicas, are spread in the
+//     same way.
+func spread(parts []kadm.PartitionDetail, brokers []int32, replication int) (plan, error) {
+	slices.Sort(brokers)
+	brokers = slices.Compact(brokers)
+	held := map[int32]int{}
+	out := plan{Version: 1, Partitions: []planElement{}}
+	for _, p := range parts {
+		n := replication
+		if n <= 0 {
+			n = len(p.Replicas)
+		}
+		if n > len(brokers) {
+			return plan{}, fmt.Errorf("%s-%d: %d replicas need as many nodes, and there are %d: name more nodes (--to), or a lower --replication-factor", p.Topic, p.Partition, n, len(brokers))
+		}
+		e := planElement{Topic: p.Topic, Partition: p.Partition, Replicas: []int32{}}
+		for _, r := range p.Replicas {
+			if len(e.Replicas) < n && slices.Contains(brokers, r) {
+				e.Replicas = append(e.Replicas, r)
+				held[r]++
+			}
+		}
+		for len(e.Replicas) < n {
+			b := extreme(brokers, func(a, b int32) bool { return held[a] < held[b] }, e.Replicas)
+			e.Replicas = append(e.Replicas, b)
+			held[b]++
+		}
+		out.Partitions = append(out.Partitions, e)
+	}
+	for level(out.Partitions, brokers, held) {
+	}
+	led := map[int32]int{}
+	for _, e := range out.Partitions {
+		led[e.Replicas[0]]++
+	}
+	for levelLeaders(out.Partitions, led) {
+	}
+	return out, nil
+}
+
+// level moves one replica from a fuller node to an emptier one, and reports whether it found one to
+// move.
+func level(parts []planElement, brokers []int32, held map[int32]int) bool {
+	byLoad := slices.Clone(brokers)
+	slices.SortStableFunc(byLoad, func(a, b int32) int { return held[b] - held[a] })
+	for _, full := range byLoad {
+		for _, empty := range slices.Backward(byLoad) {
+			if held[full]-held[empty] < 2 {
+				break
+			}
+			for _, e := range parts {
+				if i := slices.Index(e.Replicas, full); i >= 0 && !slices.Contains(e.Replicas, empty) {
+					e.Replicas[i] = empty
+					held[full]--
+					held[empty]++
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
+// levelLeaders replaces one preferred leader by another replica whose node leads at least two
+// partitions fewer, and reports whether it found one.
+func levelLeaders(parts []planElement, led map[int32]int) bool {
+	for _, e := range parts {
+		i := slices.Index(e.Replicas, extreme(e.Replicas, func(a, b int32) bool { return led[a] < led[b] }, nil))
+		if first := e.Replicas[0]; led[first]-led[e.Replicas[i]] >= 2 {
+			led[first]--
+			led[e.Replicas[i]]++
+			e.Replicas[0], e.Replicas[i] = e.Replicas[i], first
+			return true
+		}
+	}
+	return false
+}
+
+// extreme returns the first of ids in the order of before, ignoring those in except.
+func extreme(ids []int32, before func(a, b int32) bool, except []int32) int32 {
+	best := int32(-1)
+	for _, id := range ids {
+		if !slices.Contains(except, id) && (best < 0 || before(id, best)) {
+			best = id
+		}
+	}
+	return best
+}
+
+func reassignStart(o *options) *cobra.Command {
+	var file, topic string
+	var partition int32
+	var replicas []int32
+	var throttle string
+	var wait bool
+	cmd := &cobra.Command{Use: "start (--plan FILE | --topic T --partition P --replicas 1,2,3)", Short: "Start moving partitions", Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			p, err := readPlan(file, cmd.InOrStdin(), topic, partition, replicas)
+			if err != nil {
+				return err
+			}
+			s, ctx, done, err := o.open(cmd, wait)
+			if err != nil {
+				return err
+			}
+			defer done()
+			var req kadm.AlterPartitionAssignmentsReq
+			var set kadm.TopicsSet
+			for _, e := range p.Partitions {
+				req.Assign(e.Topic, e.Partition, e.Replicas)
+				set.Add(e.Topic, e.Partition)
+			}
+			if throttle != "" {
+				rate, err := s.ParseRate(throttle)
+				if err != nil {
+					return err
+				}
+				rows, err := s.moves(ctx, p)
+				if err != nil {
+					return err
+				}
+				if err := s.throttle(ctx, rows, rate); err != nil {
+					return err
+				}
+			}
+			if err := s.Reassign(ctx, req); err != nil {
+				return err
+			}
+			fmt.Fprintf(s.errs, "started to move %d partitions\n", len(p.Partitions))
+			if !wait {
+				return nil
+			}
+			if err := s.awaitReassigned(ctx, set); err != nil || throttle == "" {
+				return err
+			}
+			others, err := s.Moving(ctx, nil)
+			if err != nil {
+				return err
+			}
+			if len(others) > 0 {
+				fmt.Fprintf(s.errs, "%d other partitions are still moving, so the throttle stays; remove it with: chronik reassign throttle none\n", len(others))
+				return nil
+			}
+			return s.unthrottle(ctx)
+		}}
+	f := cmd.Flags()
+	f.StringVar(&file, "plan", "", "a file with a plan, as chronik reassign plan prints it; - reads standard input")
+	f.StringVar(&topic, "topic", "", "the topic to move, without a plan")
+	f.Int32Var(&partition, "partition", 0, "the partition to move, without a plan")
+	f.Int32SliceVar(&replicas, "replicas", nil, "the nodes that should hold the partition, the preferred leader first")
+	f.BoolVar(&wait, "wait", false, "wait until all partitions have moved, and show the progress; then remove the throttle, unless other partitions are moving")
+	f.StringVar(&throttle, "throttle", "", "the most bytes a second that each node sends and receives for the move, for example 10MiB")
+	cmd.MarkFlagsMutuallyExclusive("plan", "topic")
+	cmd.MarkFlagsOneRequired("plan", "topic")
+	cmd.MarkFlagsRequiredTogether("topic", "replicas")
+	return cmd
+}
+
+func readPlan(file string, stdin io.Reader, topic string, partition int32, replicas []int32) (plan, error) {
+	if file == "" {
+		return plan{Partitions: []planElement{{topic, partition, replicas}}}, nil
+	}
+	raw, err := readInput(file, stdin)
+	if err != nil {
+		return plan{}, err
+	}
+	text, err := config.PlainText(raw)
+	if err != nil {
+		return plan{}, fmt.Errorf("%s: %w", file, err)
+	}
+	var p plan
+	if err := json.Unmarshal([]byte(text), &p); err != nil {
+		return plan{}, fmt.Errorf("%s is not a plan: %w (chronik reassign plan prints one)", file, err)
+	}
+	if p.Version != 1 || len(p.Partitions) == 0 {
+		return plan{}, fmt.Errorf("%s is not a plan of version 1 with partitions (chronik reassign plan prints one)", file)
+	}
+	for _, e := range p.Partitions {
+		if len(e.Replicas) == 0 { // the cluster would treat that as a cancellation
+			return plan{}, fmt.Errorf("%s: %s-%d has no replicas in this plan; to stop a move, use: chronik reassign cancel", file, e.Topic, e.Partition)
+		}
+	}
+	return p, nil
+}
+
+// moves returns the rows that moving will return once a plan is carried out.
+func (s *session) moves(ctx context.Context, p plan) ([]client.Move, error) {
+	var rows []client.Move
+	for _, e := range p.Partitions {
+		topics, err := s.Admin.ListTopicsWithInternal(ctx, e.Topic)
+		if err != nil {
+			return nil, err
+		}
+		t := topics[e.Topic]
+		if t.Err != nil {
+			return nil, fmt.Errorf("%s: %w", e.Topic, t.Err)
+		}
+		now, ok := t.Partitions[e.Partition]
+		if !ok {
+			return nil, fmt.Errorf("%s has no partition %d", e.Topic, e.Partition)
+		}
+		row := client.Move{Topic: e.Topic, Partition: e.Partition, Replicas: slices.Clone(now.Replicas)}
+		for _, id := range e.Replicas {
+			if !slices.Contains(now.Replicas, id) {
+				row.Adding = append(row.Adding, id)
+			}
+		}
+		row.Replicas = append(row.Replicas, row.Adding...)
+		rows = append(rows, row)
+	}
+	return rows, nil
+}
+
+func reassignStatus(o *options) *cobra.Command {
+	return &cobra.Command{Use: "status", Short: "Show the partitions that are moving, and their progress", Args: cobra.NoArgs,
+		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+			rows, err := s.Moving(ctx, nil)
+			if err != nil {
+				return err
+			}
+			if len(rows) > 0 {
+				s.Measure(ctx, rows)
+			}
+			return s.print(rows, func() {
+				var lines [][]string
+				for _, r := range rows {
+					lines = append(lines, []string{r.Topic, fmt.Sprint(r.Partition), client.List(r.Replicas), client.List(r.Adding), client.List(r.Removing), r.Progress()})
+				}
+				s.table("TOPIC PARTITION REPLICAS ADDING REMOVING COPIED", lines)
+			})
+		})}
+}
+
+// awaitReassigned waits until no partition of set is moving, and prints the progress.
+func (s *session) awaitReassigned(ctx context.Context, set kadm.TopicsSet) error {
+	said := ""
+	for {
+		rows, err := s.Moving(ctx, set)
+		if err != nil {
+			return err
+		}
+		if len(rows) > 0 {
+			s.Measure(ctx, rows)
+		}
+		var copied, bytes int64
+		for _, r := range rows {
+			copied, bytes = copied+max(0, r.Copied), bytes+max(0, r.Bytes)
+		}
+		say := fmt.Sprintf("%d still moving", len(rows))
+		if bytes > 0 {
+			say += fmt.Sprintf(", %d%% of %s copied", copied*100/bytes, client.Size(bytes))
+		}
+		if say != said {
+			said = say
+			fmt.Fprintln(s.errs, say)
+		}
+		if len(rows) == 0 {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("%d partitions are still moving, and continue without this command: see chronik reassign status", len(rows))
+		case <-time.After(500 * time.Millisecond):
+		}
+	}
+}
+
+func reassignCancel(o *options) *cobra.Command {
+	var topics []string
+	cmd := &cobra.Command{Use: "cancel", Short: "Stop moving partitions, and return them to their former nodes", Args: cobra.NoArgs,
+		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+			rows, err := s.Moving(ctx, nil)
+			if err != nil {
+				return err
+			}
+			var req kadm.AlterPartitionAssignmentsReq
+			n := 0
+			for _, r := range rows {
+				if len(topics) == 0 || slices.Contains(topics, r.Topic) {
+					req.CancelAssign(r.Topic, r.Partition)
+					n++
+				}
+			}
+			if n == 0 {
+				fmt.Fprintln(s.errs, "nothing is moving")
+				return nil
+			}
+			if err := s.Reassign(ctx, req); err != nil {
+				return err
+			}
+			fmt.Fprintf(s.errs, "%d reassignments cancelled\n", n)
+			return nil
+		})}
+	cmd.Flags().StringSliceVarP(&topics, "topic", "t", nil, "only these topics; default: every partition that is moving")
+	return cmd
+}
+
+// withoutAvoided leaves out the nodes that lack a listener of the others, unless the partitions
+// need them for their replicas.
+func withoutAvoided(ctx context.Context, s *session, nodes []int32, parts []kadm.PartitionDetail, replication int) ([]int32, error) {
+	var o client.Overview
+	if err := s.ListNodes(ctx, &o); err != nil {
+		return nil, err
+	}
+	rest := slices.DeleteFunc(slices.Clone(nodes), o.Avoids)
+	needsMore := func(p kadm.PartitionDetail) bool { return replication <= 0 && len(p.Replicas) > len(rest) }
+	if len(rest) == len(nodes) || replication > len(rest) || slices.ContainsFunc(parts, needsMore) {
+		return nodes, nil
+	}
+	s.Note("the plan uses only nodes " + client.List(rest) + ", because the others lack a listener (chronik cluster status)")
+	return rest, nil
+}

@@ -1,0 +1,210 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+func TestSpreadIsEvenAndKeepsWhatMayStay(t *testing.T) {
+	var parts []kadm.PartitionDetail
+	for i := range int32(12) {
+		parts = append(parts, kadm.PartitionDetail{Topic: "t", Partition: i, Replicas: []int32{1, 2, 3}})
+	}
+	p, err := spread(parts, []int32{1, 2, 3, 4}, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	held, led, moved := map[int32]int{}, map[int32]int{}, 0
+	for _, e := range p.Partitions {
+		if len(e.Replicas) != 3 || len(slices.Compact(slices.Sorted(slices.Values(e.Replicas)))) != 3 {
+			t.Fatalf("%+v", e)
+		}
+		led[e.Replicas[0]]++
+		for _, r := range e.Replicas {
+			held[r]++
+			if r == 4 {
+				moved++
+			}
+		}
+	}
+	for b := int32(1); b <= 4; b++ {
+		if held[b] != 9 || led[b] != 3 {
+			t.Errorf("node %d holds %d and leads %d", b, held[b], led[b])
+		}
+	}
+	if moved != 9 {
+		t.Errorf("%d replicas move, 9 are enough", moved)
+	}
+	if p, err = spread(parts[:1], []int32{2, 3, 1}, 0); err != nil || len(p.Partitions[0].Replicas) != 3 {
+		t.Errorf("%+v %v", p, err)
+	}
+	if _, err := spread(parts, []int32{1, 2}, 0); err == nil {
+		t.Error("three replicas on two nodes passed")
+	}
+	if p, err = spread(parts, []int32{1, 2}, 1); err != nil || len(p.Partitions[0].Replicas) != 1 {
+		t.Errorf("%+v %v", p, err)
+	}
+}
+
+// A move begins after plan has listed the topic, and before it lists the moves. The replica that
+// leaves must not be taken out of a list that lacks the new one.
+func TestAPlanKeepsTheNumberOfReplicasWhenAMoveBegins(t *testing.T) {
+	c := stillCluster{nodes: []int32{1, 2, 3}, replicas: []int32{1, 2}, moves: []kmsg.ListPartitionReassignmentsResponseTopic{
+		{Topic: "m", Partitions: []kmsg.ListPartitionReassignmentsResponseTopicPartition{
+			{Replicas: []int32{1, 3, 2}, AddingReplicas: []int32{3}, RemovingReplicas: []int32{2}}}}}}
+	if got := c.plan(t); len(got) != 2 {
+		t.Errorf("a partition with two replicas is planned on %v", got)
+	}
+}
+
+// A removed node follows the metadata for another moment, without a directory. The only node that
+// is left does not stand for several.
+func TestAPlanRightAfterTheRemovalOfTheSecondNode(t *testing.T) {
+	c := stillCluster{nodes: []int32{1}, replicas: []int32{1}}
+	c.quorum.CurrentVoters = []kmsg.DescribeQuorumResponseTopicPartitionReplicaState{{ReplicaID: 1, ReplicaDirectoryID: [16]byte{1}}}
+	c.quorum.Observers = []kmsg.DescribeQuorumResponseTopicPartitionReplicaState{{ReplicaID: 2}}
+	if got := c.plan(t); !slices.Equal(got, c.replicas) {
+		t.Errorf("planned on %v", got)
+	}
+}
+
+// Without the Describe permission on the cluster, reassign plan can't detect one-address mode. The
+// command still prints the plan, as earlier releases did. Starting the plan needs Alter.
+func TestAPlanForOneNodeNeedsNoPermissionOnTheCluster(t *testing.T) {
+	c := stillCluster{nodes: []int32{1}, replicas: []int32{1}, denial: kerr.ClusterAuthorizationFailed.Code}
+	if got := c.plan(t); !slices.Equal(got, c.replicas) {
+		t.Errorf("planned on %v", got)
+	}
+}
+
+// drain --wait needs only AlterConfigs on the cluster and Describe on topics, as in e197422.
+// A single listed node may stand for several, so the command can't tell that one of them is empty.
+func TestAWaitForADrainNeedsNoDescribeOnTheCluster(t *testing.T) {
+	for _, nodes := range [][]int32{{1, 2}, {1}} {
+		c := stillCluster{nodes: nodes, replicas: []int32{1}, denial: kerr.ClusterAuthorizationFailed.Code}
+		if _, err := c.execute(t, clusterCommand(), "drain", "2", "--wait"); (err == nil) != (len(nodes) > 1) {
+			t.Errorf("nodes %v: %v", nodes, err)
+		}
+	}
+}
+
+// Behind one address, a node of an earlier release does not tell where the replicas are.
+func TestNoPlanFromTheReplicasThatOneAddressShows(t *testing.T) {
+	c := stillCluster{nodes: []int32{1}, replicas: []int32{1}}
+	c.quorum.CurrentVoters = []kmsg.DescribeQuorumResponseTopicPartitionReplicaState{{ReplicaID: 2, ReplicaDirectoryID: [16]byte{2}}}
+	if out, err := c.run(t, "plan", "m", "--to", "1,2"); !errors.Is(err, client.ErrOneAddress) {
+		t.Errorf("%v: %s", err, out)
+	}
+}
+
+// stillCluster is a cluster with the partition m-0 whose answers never change.
+type stillCluster struct {
+	hangsUp func(kmsg.Key) bool // instead of an answer; may be nil
+
+	nodes, replicas []int32
+	moves           []kmsg.ListPartitionReassignmentsResponseTopic
+	quorum          kmsg.DescribeQuorumResponseTopicPartition
+	denial          int16 // the error code of requests that need permission on the cluster
+}
+
+// plan returns the replicas that reassign plan gives the partition.
+func (c stillCluster) plan(t *testing.T) []int32 {
+	t.Helper()
+	out, err := c.run(t, "plan", "m")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var p plan
+	if err := json.Unmarshal(out, &p); err != nil || len(p.Partitions) != 1 {
+		t.Fatalf("%+v %v", p, err)
+	}
+	return p.Partitions[0].Replicas
+}
+
+// run returns the output of chronik reassign.
+func (c stillCluster) run(t *testing.T, args ...string) ([]byte, error) {
+	t.Helper()
+	return c.execute(t, reassignCommand(), args...)
+}
+
+// execute returns the output of a command.
+func (c stillCluster) execute(t *testing.T, cmd *cobra.Command, args ...string) ([]byte, error) {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	go func() {
+		for {
+			conn, err := l.Accept()
+			if err != nil {
+				return
+			}
+			go c.serve(conn)
+		}
+	}()
+	var out bytes.Buffer
+	cmd.SetArgs(append(args, "--brokers", l.Addr().String()))
+	cmd.SetOut(&out)
+	err = cmd.ExecuteContext(t.Context())
+	return out.Bytes(), err
+}
+
+func (c stillCluster) serve(conn net.Conn) {
+	defer conn.Close()
+	port := int32(conn.LocalAddr().(*net.TCPAddr).Port)
+	metadata := &kmsg.MetadataResponse{ControllerID: 1, Topics: []kmsg.MetadataResponseTopic{
+		{Topic: kmsg.StringPtr("m"), Partitions: []kmsg.MetadataResponseTopicPartition{{Leader: 1, Replicas: c.replicas}}}}}
+	cluster := &kmsg.DescribeClusterResponse{}
+	for _, id := range c.nodes {
+		metadata.Brokers = append(metadata.Brokers, kmsg.MetadataResponseBroker{NodeID: id, Host: "127.0.0.1", Port: port})
+		cluster.Brokers = append(cluster.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: id, Host: "127.0.0.1", Port: port})
+	}
+	quorum := &kmsg.DescribeQuorumResponse{ErrorCode: c.denial, Topics: []kmsg.DescribeQuorumResponseTopic{{Partitions: []kmsg.DescribeQuorumResponseTopicPartition{c.quorum}}}}
+	versions := &kmsg.ApiVersionsResponse{}
+	elections := &kmsg.ElectLeadersResponse{}
+	elections.UnknownTags.Set(uncleanTag, []byte("{}"))
+	answers := []kmsg.Response{versions, elections, metadata, cluster, quorum, &kmsg.IncrementalAlterConfigsResponse{},
+		&kmsg.ListPartitionReassignmentsResponse{ErrorCode: c.denial, Topics: c.moves}}
+	for _, a := range answers {
+		versions.ApiKeys = append(versions.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: a.Key(), MaxVersion: a.MaxVersion()})
+	}
+	for {
+		var head struct {
+			Size         int32
+			Key, Version int16
+			Correlation  uint32
+		}
+		if binary.Read(conn, binary.BigEndian, &head) != nil {
+			return
+		}
+		i := slices.IndexFunc(answers, func(a kmsg.Response) bool { return a.Key() == head.Key })
+		if _, err := io.CopyN(io.Discard, conn, int64(head.Size)-8); err != nil || i < 0 || c.hangsUp != nil && c.hangsUp(kmsg.Key(head.Key)) {
+			return
+		}
+		answers[i].SetVersion(head.Version)
+		b := binary.BigEndian.AppendUint32(make([]byte, 4), head.Correlation)
+		if answers[i].IsFlexible() && answers[i] != versions {
+			b = append(b, 0)
+		}
+		b = answers[i].AppendTo(b)
+		binary.BigEndian.PutUint32(b, uint32(len(b)-4))
+		if _, err := conn.Write(b); err != nil {
+			return
+		}
+	}
+}

@@ -1,0 +1,53 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+func reassignThrottle(o *options) *cobra.Command {
+	return &cobra.Command{Use: "throttle RATE|none", Short: "Limit the traffic of moving partitions, or remove the limit", Args: cobra.ExactArgs(1),
+		Long: "Limit how many bytes a second each node sends and receives for moving partitions, for example 500000, 10MiB or 1GiB. This takes effect " +
+			"at once. none removes every throttle on replication in the cluster.",
+		Example: "  chronik reassign throttle 20MiB\n  chronik reassign throttle none",
+		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			if args[0] == "none" {
+				return s.unthrottle(ctx)
+			}
+			rate, err := s.ParseRate(args[0])
+			if err != nil {
+				return err
+			}
+			rows, err := s.Moving(ctx, nil)
+			if err != nil {
+				return err
+			}
+			if len(rows) == 0 {
+				return errors.New("nothing is moving: to throttle a new move, use chronik reassign start --throttle")
+			}
+			return s.throttle(ctx, rows, rate)
+		})}
+}
+
+// throttle limits the traffic of moves, and says how to take that back.
+func (s *session) throttle(ctx context.Context, rows []client.Move, rate int64) error {
+	err := s.Throttle(ctx, rows, rate)
+	if err == nil {
+		fmt.Fprintf(s.errs, "throttled to %s a second on each node; remove the throttle with: chronik reassign throttle none\n", config.FormatBytes(rate))
+	}
+	return err
+}
+
+func (s *session) unthrottle(ctx context.Context) error {
+	err := s.Unthrottle(ctx)
+	if err == nil {
+		fmt.Fprintln(s.errs, "replication is not throttled")
+	}
+	return err
+}

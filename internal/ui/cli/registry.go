@@ -1,0 +1,127 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/chronik-go/chronik/internal/auth/certs"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/schema/catalog"
+)
+
+// registryVariable is the environment variable that gives --registry its default.
+const registryVariable = "CHRONIK_REGISTRY"
+
+// registryClient speaks the REST API of a schema registry, with the certificates and the login of
+// the other commands.
+type registryClient struct {
+	*options
+	urls     string // --registry
+	http     *http.Client
+	password string
+}
+
+func (c *registryClient) flag(f *pflag.FlagSet, otherwise string) {
+	f.StringVar(&c.urls, "registry", os.Getenv(registryVariable), "the schema registry's URLs, separated by commas; "+registryVariable+" sets the default, which is otherwise "+otherwise)
+}
+
+// registryError is a refusal of the registry.
+type registryError struct {
+	status  int
+	Code    int    `json:"error_code"`
+	Message string `json:"message"`
+}
+
+func (e *registryError) Error() string { return fmt.Sprintf("%s (error %d)", e.Message, e.Code) }
+
+func notRegistered(err error) bool {
+	e, ok := errors.AsType[*registryError](err)
+	return ok && e.status == http.StatusNotFound
+}
+
+func subjectPath(subject string) string { return "/subjects/" + url.PathEscape(subject) }
+
+func (c *registryClient) prepare() (err error) {
+	var secure *tls.Config
+	if c.certs != "" {
+		if secure, err = certs.Client(c.certs); err != nil {
+			return fmt.Errorf("--certs-dir: %w", err)
+		}
+	}
+	if c.password, err = c.readLogin(); err != nil {
+		return err
+	}
+	if c.urls == "" {
+		host, _, _ := strings.Cut(c.brokers, ",")
+		if name, _, err := net.SplitHostPort(host); err == nil {
+			host = name
+		}
+		c.urls = net.JoinHostPort(host, "8081")
+	}
+	c.http = &http.Client{Timeout: c.timeout, Transport: &http.Transport{
+		TLSClientConfig: secure, DisableKeepAlives: true, DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext,
+	}}
+	return nil
+}
+
+// call sends a request, whose body may be nil, to the first URL that takes a connection.
+func (c *registryClient) call(ctx context.Context, method, path string, body, result any) (err error) {
+	if c.http == nil {
+		if err := c.prepare(); err != nil {
+			return err
+		}
+	}
+	for _, base := range config.SplitList(c.urls) {
+		if !strings.Contains(base, "://") {
+			base = map[bool]string{false: "http://", true: "https://"}[c.certs != ""] + base
+		}
+		err = c.send(ctx, method, strings.TrimRight(base, "/")+path, body, result)
+		if op, ok := errors.AsType[*net.OpError](err); !ok || op.Op != "dial" {
+			return err
+		}
+	}
+	return fmt.Errorf("no schema registry answers (%v): start the nodes with --schema-registry-addr, and name it with --registry or %s", err, registryVariable)
+}
+
+func (c *registryClient) send(ctx context.Context, method, address string, body, result any) error {
+	var content []byte
+	if body != nil {
+		content = catalog.Marshal(body)
+	}
+	req, err := http.NewRequestWithContext(ctx, method, address, bytes.NewReader(content))
+	if err != nil {
+		return fmt.Errorf("--registry: %w", err)
+	}
+	req.Header.Set("Content-Type", "application/vnd.schemaregistry.v1+json")
+	if c.user != "" {
+		if host := req.URL.Hostname(); req.URL.Scheme != "https" && host != "localhost" && !net.ParseIP(host).IsLoopback() {
+			return errors.New("the password would go to the schema registry unencrypted: give --certs-dir, and a --registry with https")
+		}
+		req.SetBasicAuth(c.user, c.password)
+	}
+	resp, err := c.http.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	refusal := &registryError{status: resp.StatusCode}
+	if resp.StatusCode != http.StatusOK {
+		result, err = refusal, refusal
+	}
+	if other := json.NewDecoder(io.LimitReader(resp.Body, catalog.MaxLoaded)).Decode(result); other != nil {
+		return fmt.Errorf("%s answers %s, but not as a schema registry does: %w", req.URL.Host, resp.Status, other)
+	}
+	return err
+}

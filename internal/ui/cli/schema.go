@@ -1,0 +1,236 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/schema"
+	"github.com/chronik-go/chronik/internal/schema/catalog"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+func schemaCommand() *cobra.Command {
+	c := &registryClient{options: &options{}}
+	cmd := connected(&cobra.Command{Use: "schema", Short: "List, show, register, check and delete schemas",
+		Long: "Work with the schema registry. A subject is a name with numbered versions of a schema. Serializers use TOPIC-value and TOPIC-key."}, c.options)
+	c.flag(cmd.PersistentFlags(), "port 8081 on the first of --brokers")
+	cmd.AddCommand(schemaList(c), schemaShow(c), schemaRegister(c), schemaCheck(c), schemaCompatibility(c), schemaDelete(c))
+	return cmd
+}
+
+// command is options.run for work that needs no broker.
+func (c *registryClient) command(work func(ctx context.Context, s *session, args []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		if err := cmp.Or(c.checkOutput(), c.useProfile(cmd)); err != nil {
+			return err
+		}
+		for _, arg := range args {
+			if arg == "" { // the path would be that of another call
+				return errors.New("an argument is empty")
+			}
+		}
+		out := &watchedWriter{Writer: cmd.OutOrStdout()}
+		err := work(cmd.Context(), &session{options: c.options, in: cmd.InOrStdin(), out: out, errs: cmd.ErrOrStderr()}, args)
+		return errors.Join(err, out.failed)
+	}
+}
+
+func schemaList(c *registryClient) *cobra.Command {
+	var deleted bool
+	cmd := &cobra.Command{Use: "list [SUBJECT]", Aliases: []string{"ls"}, Short: "List the subjects with their latest versions, or the versions of one", Args: cobra.MaximumNArgs(1),
+		RunE: c.command(func(ctx context.Context, s *session, args []string) error {
+			query := url.Values{"deleted": {fmt.Sprint(deleted)}, "latestOnly": {fmt.Sprint(len(args) == 0)}, "subjectPrefix": args}
+			var all []catalog.Version
+			if err := c.call(ctx, "GET", "/schemas?"+query.Encode(), nil, &all); err != nil {
+				return err
+			}
+			shown, rows := []catalog.Version{}, [][]string{}
+			for _, v := range all {
+				if len(args) == 0 || v.Subject == catalog.Qualify("", args[0]) {
+					state := map[bool]string{false: "live", true: "deleted"}[v.Deleted]
+					shown, rows = append(shown, v), append(rows, []string{v.Subject, fmt.Sprint(v.Version), fmt.Sprint(v.ID), string(v.Type()), state})
+				}
+			}
+			if len(args) > 0 && len(shown) == 0 {
+				return errNoSubject(args[0])
+			}
+			return s.print(shown, func() { s.table("SUBJECT VERSION ID TYPE STATE", rows) })
+		})}
+	cmd.Flags().BoolVar(&deleted, "deleted", false, "also list soft-deleted versions")
+	return cmd
+}
+
+func errNoSubject(name string) error {
+	return fmt.Errorf("there is no subject %q: chronik schema list shows them, and chronik schema register adds one", name)
+}
+
+func schemaShow(c *registryClient) *cobra.Command {
+	var id int32
+	cmd := &cobra.Command{Use: "show {SUBJECT [VERSION] | --id ID}", Short: "Print a schema; without a version, the latest one", Args: cobra.MaximumNArgs(2),
+		RunE: c.command(func(ctx context.Context, s *session, args []string) error {
+			path := fmt.Sprint("/schemas/ids/", id)
+			if (id >= 0) == (len(args) > 0) {
+				return errors.New("give either a subject or --id")
+			} else if id < 0 {
+				version := append(args, "latest")[1]
+				path = fmt.Sprintf("%s/versions/%s?deleted=%t", subjectPath(args[0]), url.PathEscape(version), version != "latest")
+			}
+			var v catalog.Version
+			if err := c.call(ctx, "GET", path, nil, &v); err != nil {
+				return err
+			}
+			return s.print(v, func() { fmt.Fprintln(s.out, strings.TrimSpace(client.SchemaText(&v))) })
+		})}
+	cmd.Flags().Int32Var(&id, "id", -1, "the id that records have for the schema")
+	return cmd
+}
+
+// schemaFile has the flags that describe a schema in a file.
+type schemaFile struct {
+	kind       string
+	references []string
+}
+
+func (f *schemaFile) flags(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().StringVar(&f.kind, "type", "", "avro, json or protobuf; default: by the file's name and content")
+	cmd.Flags().StringArrayVar(&f.references, "reference", nil, "a schema that this one imports, NAME=SUBJECT:VERSION; may be repeated")
+	return cmd
+}
+
+var referenceForm = regexp.MustCompile(`^([^=]+)=(.+):(\d{1,9})$`)
+
+// body returns the request for a file, or with - for in.
+func (f *schemaFile) body(name string, in io.Reader) (map[string]any, error) {
+	if name != "-" {
+		file, err := os.Open(name)
+		if err != nil {
+			return nil, err
+		}
+		defer file.Close()
+		in = file
+	}
+	text, err := io.ReadAll(io.LimitReader(config.Unmark(in), schema.MaxText+1))
+	if len(text) > schema.MaxText {
+		return nil, fmt.Errorf("%s is too large: a schema may have %s", name, client.Size(schema.MaxText))
+	}
+	kind := schema.Type(strings.ToUpper(f.kind))
+	if kind == "" && filepath.Ext(name) == ".avsc" {
+		kind = schema.Avro
+	} else if kind == "" {
+		kind = schema.Guess(string(text))
+	}
+	references := []catalog.Reference{}
+	for _, r := range f.references {
+		parts := referenceForm.FindStringSubmatch(r)
+		if parts == nil {
+			return nil, fmt.Errorf("--reference %q is not NAME=SUBJECT:VERSION", r)
+		}
+		version, _ := strconv.Atoi(parts[3]) // it has digits only
+		references = append(references, catalog.Reference{Name: parts[1], Subject: parts[2], Version: int32(version)})
+	}
+	return map[string]any{"schema": string(text), "schemaType": kind, "references": references}, err
+}
+
+func schemaRegister(c *registryClient) *cobra.Command {
+	var f schemaFile
+	return f.flags(&cobra.Command{Use: "register SUBJECT FILE", Short: "Add a version to a subject, unless it has this schema; - is standard input", Args: cobra.ExactArgs(2),
+		Example: "  chronik schema register orders-value order.avsc\n  chronik schema register orders-value order.proto --reference shop/item.proto=shop/item.proto:1",
+		RunE: c.command(func(ctx context.Context, s *session, args []string) error {
+			body, err := f.body(args[1], s.in)
+			var v catalog.Version
+			if err == nil {
+				err = c.call(ctx, "POST", subjectPath(args[0])+"/versions", body, &v)
+			}
+			if err == nil && v.Version == 0 { // other registries answer with the id alone
+				err = c.call(ctx, "POST", subjectPath(args[0]), body, &v)
+			}
+			if err != nil {
+				return err
+			}
+			return s.print(v, func() {
+				fmt.Fprintf(s.out, "%s has the schema as version %d, with the id %d\n", v.Subject, v.Version, v.ID)
+			})
+		})})
+}
+
+func schemaCheck(c *registryClient) *cobra.Command {
+	var f schemaFile
+	return f.flags(&cobra.Command{Use: "check SUBJECT FILE", Short: "Say whether a schema is compatible with a subject, and fail if it is not", Args: cobra.ExactArgs(2),
+		RunE: c.command(func(ctx context.Context, s *session, args []string) error {
+			body, err := f.body(args[1], s.in)
+			var verdict struct {
+				Compatible bool     `json:"is_compatible"`
+				Messages   []string `json:"messages"`
+			}
+			if err == nil {
+				err = c.call(ctx, "POST", "/compatibility"+subjectPath(args[0])+"/versions?verbose=true", body, &verdict)
+			}
+			if err != nil {
+				return err
+			}
+			if err := c.call(ctx, "GET", subjectPath(args[0])+"/versions", nil, new(any)); err != nil {
+				s.note("there may have been nothing to compare with: " + err.Error())
+			}
+			lines := []string{"compatible"}
+			if !verdict.Compatible {
+				lines, err = verdict.Messages, fmt.Errorf("the schema is not compatible with %s", args[0])
+			}
+			return errors.Join(err, s.print(verdict, func() { fmt.Fprintln(s.out, strings.Join(lines, "\n")) }))
+		})})
+}
+
+func schemaCompatibility(c *registryClient) *cobra.Command {
+	var level string
+	cmd := &cobra.Command{Use: "compatibility [SUBJECT]", Short: "Show or set the compatibility of a subject, or the default for all", Args: cobra.MaximumNArgs(1),
+		RunE: c.command(func(ctx context.Context, s *session, args []string) (err error) {
+			path := strings.TrimSuffix("/config/"+url.PathEscape(strings.Join(args, "")), "/")
+			if level != "" {
+				err = c.call(ctx, "PUT", path, map[string]string{"compatibility": strings.ToUpper(level)}, new(any))
+			}
+			var now map[string]any
+			if err == nil {
+				err = c.call(ctx, "GET", path+"?defaultToGlobal=true", nil, &now)
+			}
+			if err != nil {
+				return err
+			}
+			return s.print(now, func() { fmt.Fprintln(s.out, now["compatibilityLevel"]) })
+		})}
+	cmd.Flags().StringVar(&level, "set", "", "backward, forward or full, each also with _transitive, or none")
+	return cmd
+}
+
+func schemaDelete(c *registryClient) *cobra.Command {
+	var permanent, execute bool
+	cmd := &cobra.Command{Use: "delete SUBJECT [VERSION]", Short: "Soft-delete a subject or a version; records that have it can still be read", Args: cobra.RangeArgs(1, 2),
+		RunE: c.command(func(ctx context.Context, s *session, args []string) error {
+			path, what := subjectPath(args[0]), "all versions of "+args[0]
+			if len(args) == 2 {
+				path, what = path+"/versions/"+url.PathEscape(args[1]), "version "+args[1]+" of "+args[0]
+			}
+			if permanent && !execute {
+				fmt.Fprintf(s.errs, "would delete %s for good, which needs a delete without --permanent first: records that have these schemas could not be read any more\n", what)
+				return errNotExecuted
+			}
+			var versions any
+			if err := c.call(ctx, "DELETE", fmt.Sprint(path, "?permanent=", permanent), nil, &versions); err != nil {
+				return err
+			}
+			return s.print(versions, func() { fmt.Fprintln(s.out, "deleted", what) })
+		})}
+	cmd.Flags().BoolVar(&permanent, "permanent", false, "remove what is soft-deleted for good; needs --execute")
+	cmd.Flags().BoolVar(&execute, "execute", false, "carry out --permanent")
+	return cmd
+}

@@ -1,0 +1,250 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/schema"
+	"github.com/chronik-go/chronik/internal/schema/catalog"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+// schemaSource finds schemas at --registry, or without it in the cluster's topic of schemas.
+type schemaSource struct {
+	client registryClient
+	topic  client.Registry
+}
+
+func (f *schemaSource) flag(cmd *cobra.Command, o *options) {
+	f.client.options = o
+	f.client.flag(cmd.Flags(), "to read the topic "+client.SchemasTopic)
+}
+
+// find returns the version that atAPI or inTopic chooses, with its schema.
+// Both are nil if there is none.
+func (f *schemaSource) find(ctx context.Context, s *session, atAPI func(context.Context) (*catalog.Version, error), inTopic func() *catalog.Version) (*catalog.Version, *schema.Schema, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	if f.client.urls == "" {
+		if inTopic() == nil {
+			if err := s.UpdateRegistry(ctx, &f.topic); err != nil {
+				return nil, nil, fmt.Errorf("reading %s (with --registry the schema registry is asked instead): %w", client.SchemasTopic, err)
+			}
+		}
+		v := inTopic()
+		parsed, err := f.topic.Parse(v)
+		return v, parsed, err
+	}
+	v, err := atAPI(ctx)
+	if v == nil || err != nil {
+		return nil, nil, err
+	}
+	imports, err := catalog.Imports(v, func(subject string, version int32) (*catalog.Version, error) {
+		return f.get(ctx, fmt.Sprintf("%s/versions/%d?deleted=true", subjectPath(subject), version))
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	parsed, err := schema.ParseAs(v.Type(), v.Text, imports...)
+	return v, parsed, err
+}
+
+func (f *schemaSource) get(ctx context.Context, path string) (v *catalog.Version, err error) {
+	if err = f.client.call(ctx, "GET", path, nil, &v); notRegistered(err) {
+		return nil, nil
+	}
+	return v, err
+}
+
+// byID is client.Registry.Find at the API. The version's subject has the context of its references.
+func (f *schemaSource) byID(ctx context.Context, id client.SchemaID) (*catalog.Version, error) {
+	if id.GUID != "" {
+		v, err := f.get(ctx, "/schemas/guids/"+id.GUID)
+		if err != nil || v == nil || len(v.References) == 0 {
+			return v, err
+		}
+		v.Subject, err = f.firstContext(ctx, func(in string) (bool, error) {
+			other, err := f.get(ctx, fmt.Sprintf("/schemas/ids/%d?subject=%s", v.ID, url.QueryEscape(in)))
+			return other != nil && other.GUID == v.GUID, err
+		})
+		return v, err
+	}
+	in, err := f.firstContext(ctx, func(in string) (bool, error) {
+		var subjects []string
+		err := f.client.call(ctx, "GET", fmt.Sprintf("/schemas/ids/%v/subjects?deleted=true&subject=%s", id, url.QueryEscape(in+id.Subject)), nil, &subjects)
+		return slices.Contains(subjects, in+id.Subject), err
+	})
+	if err != nil {
+		return nil, err
+	}
+	v, err := f.get(ctx, fmt.Sprintf("/schemas/ids/%v?subject=%s", id, url.QueryEscape(in+id.Subject)))
+	if v != nil {
+		v.Subject = in + id.Subject
+	}
+	return v, err
+}
+
+// firstContext returns the first context that has something, or else the default one. A registry
+// may lack contexts, or hide some.
+func (f *schemaSource) firstContext(ctx context.Context, has func(in string) (bool, error)) (string, error) {
+	failed := func(err error) bool {
+		e, refused := errors.AsType[*registryError](err)
+		return err != nil && (!refused || e.status >= 500)
+	}
+	var names []string
+	if err := f.client.call(ctx, "GET", "/contexts", nil, &names); failed(err) || slices.Equal(names, []string{"."}) {
+		return "", err
+	}
+	for _, name := range names {
+		in := catalog.ContextOf(":" + name)
+		if ok, err := has(in); ok || failed(err) {
+			return in, err
+		}
+	}
+	return "", nil
+}
+
+// onScreen reports whether output goes to a device such as a terminal, and not to a pipe or a file,
+// where scripts expect the bytes of records.
+func onScreen(out io.Writer) bool {
+	f, ok := out.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode()&os.ModeCharDevice != 0
+}
+
+const (
+	// maxKnown is how many ids a consumer remembers.
+	maxKnown = 1000
+	// freeMisses is how many ids of a part may be unknown before lookups pause. Binary numbers look
+	// like frames with ever new ids.
+	freeMisses = 20
+)
+
+// decoding is the part of consume that shows keys and values as JSON.
+type decoding struct {
+	schemaSource
+	on     bool
+	known  map[client.SchemaID]*schema.Schema // nil for an id that the registry lacks
+	misses map[string]int                     // by subject
+	paused map[string]time.Time               // by subject, until when no id is looked up
+}
+
+func (d *decoding) flags(cmd *cobra.Command, o *options) {
+	d.known, d.misses, d.paused = map[client.SchemaID]*schema.Schema{}, map[string]int{}, map[string]time.Time{}
+	cmd.Flags().BoolVar(&d.on, "decode", false, "print keys and values that name a registered schema as JSON; default: true on a terminal or with --registry, unless --format or -o json is given")
+	d.flag(cmd, o)
+}
+
+// decode replaces the parts of a record that have a schema by their JSON. Others stay as they are.
+func (d *decoding) decode(ctx context.Context, s *session, r *kgo.Record) {
+	for _, part := range []client.Part{client.KeyPart, client.ValuePart} {
+		if id, framed, ok := part.Framed(r); !ok {
+			continue
+		} else if of := d.schema(ctx, s, id); of == nil {
+			continue
+		} else if text, err := of.Decode(framed); err != nil {
+			s.note(fmt.Sprintf("%ss that can't be decoded with the schema %v are printed as they are", part, id))
+		} else {
+			*part.Of(r) = text
+		}
+	}
+}
+
+func (d *decoding) schema(ctx context.Context, s *session, id client.SchemaID) *schema.Schema {
+	of, known := d.known[id]
+	if known || time.Now().Before(d.paused[id.Subject]) {
+		return of
+	}
+	atAPI := func(ctx context.Context) (*catalog.Version, error) { return d.byID(ctx, id) }
+	v, of, err := d.find(ctx, s, atAPI, func() *catalog.Version { return d.topic.Find(id) })
+	if err != nil && d.misses[id.Subject] < freeMisses {
+		s.note(fmt.Sprintf("records are printed as they are while their schema can't be read: %v", err))
+	}
+	if of == nil {
+		d.misses[id.Subject]++
+	}
+	if unreached := v == nil && err != nil; unreached || of == nil && d.misses[id.Subject] > freeMisses {
+		d.paused[id.Subject] = time.Now().Add(s.timeout)
+		return nil
+	}
+	if len(d.known) >= maxKnown {
+		clear(d.known)
+	}
+	d.known[id] = of
+	return of
+}
+
+// encoder is the part of produce that writes JSON by the latest version of a subject.
+type encoder struct {
+	schemaSource
+	key, value encodedPart
+}
+
+type encodedPart struct {
+	part             client.Part
+	subject, message string
+	version          *catalog.Version
+	schema           *schema.Schema
+}
+
+func (e *encoder) flags(cmd *cobra.Command, o *options) {
+	e.key.part, e.value.part = client.KeyPart, client.ValuePart
+	f := cmd.Flags()
+	f.StringVar(&e.value.subject, "subject", "", "values are JSON, and are encoded by the latest schema of this subject, such as TOPIC-value")
+	f.StringVar(&e.key.subject, "key-subject", "", "the same for keys")
+	f.StringVar(&e.value.message, "message", "", "with --subject, the message of Protobuf that values are; default: the first one")
+	f.StringVar(&e.key.message, "key-message", "", "the same for keys")
+	e.flag(cmd, o)
+}
+
+// load finds the schemas.
+func (e *encoder) load(cmd *cobra.Command) error {
+	for _, p := range []*encodedPart{&e.key, &e.value} {
+		if p.subject == "" && p.message != "" {
+			return errors.New("--message needs --subject, and --key-message needs --key-subject")
+		} else if p.subject == "" {
+			continue
+		}
+		s, ctx, done, err := e.client.open(cmd, false)
+		if err != nil {
+			return err
+		}
+		atAPI := func(ctx context.Context) (*catalog.Version, error) {
+			return e.get(ctx, subjectPath(p.subject)+"/versions/latest")
+		}
+		p.version, p.schema, err = e.find(ctx, s, atAPI, func() *catalog.Version { return e.topic.Latest(catalog.Qualify("", p.subject)) })
+		if done(); err != nil {
+			return err
+		} else if p.version == nil {
+			return errNoSubject(p.subject)
+		}
+		if p.schema, err = p.schema.For(p.message); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// encode encodes the parts that have a subject. One that is null stays so.
+func (e *encoder) encode(r *kgo.Record) (err error) {
+	for _, p := range []*encodedPart{&e.key, &e.value} {
+		if b := p.part.Of(r); p.schema != nil && *b != nil {
+			if *b, err = p.schema.Encode(uint32(p.version.ID), *b); err != nil {
+				return fmt.Errorf("the %s does not fit version %d of %s: %w", p.part, p.version.Version, p.subject, err)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,58 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+)
+
+// stall ends a context when records wait for an acknowledgement and none has come for limit. The
+// client has a limit of its own, but counts it from the time that a record carries, so that it
+// would give up on every old record that is copied.
+type stall struct {
+	limit time.Duration
+
+	mu      sync.Mutex
+	pending int
+	timer   *time.Timer
+}
+
+// stallError is the cause that the context ends with.
+type stallError struct {
+	limit time.Duration
+	topic string
+}
+
+func (e stallError) Error() string {
+	return fmt.Sprintf("no record was acknowledged for %v: chronik topic describe %s shows whether its partitions have leaders. To wait longer, give --timeout", e.limit, e.topic)
+}
+
+// newStall returns a context that the stall ends. The caller must call cancel.
+func newStall(parent context.Context, limit time.Duration, topic string) (s *stall, ctx context.Context, cancel context.CancelFunc) {
+	ctx, end := context.WithCancelCause(parent)
+	s = &stall{limit: limit}
+	s.timer = time.AfterFunc(limit, func() { end(stallError{limit, topic}) })
+	s.timer.Stop()
+	return s, ctx, func() { s.timer.Stop(); end(nil) }
+}
+
+// sent counts a record that waits.
+func (s *stall) sent() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.pending++; s.pending == 1 {
+		s.timer.Reset(s.limit)
+	}
+}
+
+// answered counts a record that no longer waits.
+func (s *stall) answered() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.pending--; s.pending > 0 {
+		s.timer.Reset(s.limit)
+	} else {
+		s.timer.Stop()
+	}
+}

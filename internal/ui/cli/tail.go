@@ -1,0 +1,169 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// There may be no record just before the end of a partition: compaction removes records,
+// transactions end with control batches, and records can be deleted while they are read. The client
+// skips all that silently, so a reader that waited for the record before the end would wait for
+// ever. When no records have come for quietFor, the reader asks the leaders for the batches between
+// its position and the end. It prints the records that these probes find: they count against the
+// fetch quota for which the client may be waiting.
+
+const (
+	quietFor   = 250 * time.Millisecond
+	probeBytes = 1 << 20
+)
+
+// approachEnds runs after each poll of a reader with --until-end. It returns an error if no records
+// have come for --timeout and a partition can't be read. The client would try again for ever.
+func (r *reader) approachEnds(ctx context.Context, fetches kgo.Fetches) error {
+	if !fetches.Empty() {
+		// New records of finished partitions would keep the polls from ever being empty.
+		finished := map[string][]int32{}
+		fetches.EachPartition(func(p kgo.FetchTopicPartition) {
+			if _, open := r.ends[record.TopicPartition{Topic: p.Topic, Partition: p.Partition}]; !open {
+				finished[p.Topic] = append(finished[p.Topic], p.Partition)
+			}
+		})
+		if len(finished) > 0 {
+			r.source.PauseFetchPartitions(finished)
+		}
+		r.failing = time.Time{}
+		return nil
+	}
+	err := r.skipTails(ctx)
+	switch limit := max(r.c.timeout, time.Second); {
+	case err == nil:
+		r.failing = time.Time{}
+	case errors.As(err, new(*unreadableError)):
+		return err
+	case r.failing.IsZero():
+		r.failing = time.Now()
+	case time.Since(r.failing) >= limit:
+		return fmt.Errorf("stopped after %d records, because no more came for %v: %w\nTo wait longer, give --timeout", r.printed, limit, err)
+	}
+	return nil
+}
+
+// skipTails removes from r.ends the partitions that have no record left before their end. It
+// returns the error of one partition that can't be read now. The next call tries again.
+func (r *reader) skipTails(ctx context.Context) (failed error) {
+	ctx, cancel := context.WithTimeout(ctx, r.c.timeout)
+	defer cancel()
+	topics, err := r.s.Admin.ListTopics(ctx, r.c.topics...)
+	if err != nil {
+		return err
+	}
+	for _, tp := range slices.Collect(maps.Keys(r.ends)) {
+		p, ok := topics[tp.Topic].Partitions[tp.Partition]
+		again, err := ok && p.Leader >= 0, errNoLeader
+		for again {
+			again, err = r.skipTail(ctx, p, tp)
+		}
+		if r.probed != nil || errors.As(err, new(*unreadableError)) {
+			return err
+		}
+		if err != nil {
+			failed = fmt.Errorf("%s-%d at offset %d: %w", tp.Topic, tp.Partition, r.next[tp], err)
+		}
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	return failed
+}
+
+var errNoLeader = errors.New("the partition has no leader, or was deleted")
+
+// skipTail moves a partition's position behind one response that has no records, and reports
+// whether to ask for the next one.
+func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, tp record.TopicPartition) (again bool, err error) {
+	at, end := r.next[tp], r.ends[tp]
+	part, err := r.probe(ctx, p, at)
+	if part == nil {
+		return false, err
+	}
+	isolation := kgo.ReadUncommitted()
+	if r.c.committed() {
+		isolation = kgo.ReadCommitted()
+	}
+	got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: at, Topic: tp.Topic, Partition: tp.Partition, IsolationLevel: isolation},
+		part, kgo.DefaultDecompressor(), nil)
+	switch {
+	case errors.Is(got.Err, kerr.OffsetOutOfRange): // records were deleted in the meantime
+		if next, err = r.behindDeleted(ctx, tp, at); err != nil {
+			return false, err
+		}
+	case got.Err != nil:
+		return false, got.Err
+	case len(got.Records) > 0 && got.Records[0].Offset < end:
+		r.probed = kgo.Fetches{{Topics: []kgo.FetchTopic{{Topic: tp.Topic, Partitions: []kgo.FetchPartition{got}}}}}
+		return false, nil
+	case len(got.Records) > 0:
+		next = end
+	}
+	if _, bad := readable(tp, part.RecordBatches, at); bad != nil && bad.first < end {
+		return false, bad
+	}
+	if next > at {
+		r.failing = time.Time{} // a long stretch without records may take more than --timeout
+	}
+	if next >= end {
+		delete(r.ends, tp)
+		return false, nil
+	}
+	r.next[tp] = next
+	return next > at, nil
+}
+
+// probe fetches a partition's batches from an offset on. It returns nil if the response lacks the
+// partition.
+func (r *reader) probe(ctx context.Context, p kadm.PartitionDetail, at int64) (*kmsg.FetchResponseTopicPartition, error) {
+	req := kmsg.NewPtrFetchRequest()
+	req.SessionEpoch, req.MaxBytes = -1, probeBytes
+	if r.c.committed() {
+		req.IsolationLevel = 1
+	}
+	part := kmsg.NewFetchRequestTopicPartition()
+	part.Partition, part.FetchOffset, part.PartitionMaxBytes = p.Partition, at, probeBytes
+	topic := kmsg.NewFetchRequestTopic()
+	topic.Topic, topic.TopicID, topic.Partitions = p.Topic, r.topics[p.Topic].ID, []kmsg.FetchRequestTopicPartition{part}
+	req.Topics = []kmsg.FetchRequestTopic{topic}
+	resp, err := r.s.Client.Broker(int(p.Leader)).RetriableRequest(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	fetched := resp.(*kmsg.FetchResponse)
+	if len(fetched.Topics) != 1 || len(fetched.Topics[0].Partitions) != 1 {
+		if fetched.ErrorCode == 0 {
+			r.s.note("the leader holds records back, as Kafka does under a quota. If no more come, raise consumer_byte_rate")
+		}
+		return nil, kerr.ErrorForCode(fetched.ErrorCode)
+	}
+	return &fetched.Topics[0].Partitions[0], nil
+}
+
+// behindDeleted returns the partition's first offset if that is behind at, and otherwise at. It
+// tells the user of the gap, which the client skips silently.
+func (r *reader) behindDeleted(ctx context.Context, tp record.TopicPartition, at int64) (int64, error) {
+	starts, err := r.s.Admin.ListStartOffsets(ctx, tp.Topic)
+	if start, ok := starts.Lookup(tp.Topic, tp.Partition); ok && start.Err == nil && start.Offset > at {
+		at, err = start.Offset, nil // an error is another partition's
+		r.s.note(fmt.Sprintf("%s-%d: offsets before %d were deleted meanwhile, so the output can lack records", tp.Topic, tp.Partition, at))
+	}
+	return at, err
+}

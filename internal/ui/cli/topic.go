@@ -1,0 +1,229 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+func topicCommand() *cobra.Command {
+	o := &options{}
+	cmd := connected(&cobra.Command{Use: "topic", Short: "Create, describe, change and delete topics"}, o)
+	cmd.AddCommand(topicList(o), topicCreate(o), topicDescribe(o), topicAlter(o), topicGrow(o), topicTrim(o), topicDelete(o), topicRestore(o))
+	return cmd
+}
+
+func topicList(o *options) *cobra.Command {
+	var internal bool
+	cmd := &cobra.Command{Use: "list [PATTERN...]", Aliases: []string{"ls"}, Short: "List topics", Long: "List all topics, or those that fit a pattern. " + patternHelp,
+		RunE: o.run(func(ctx context.Context, s *session, patterns []string) error {
+			rows, err := s.Topics(ctx, internal)
+			if err != nil {
+				return err
+			}
+			fits := matcher(patterns...)
+			rows = slices.DeleteFunc(rows, func(t client.Topic) bool { return !fits(t.Name) })
+			return s.print(rows, func() {
+				var lines [][]string
+				for _, r := range rows {
+					lines = append(lines, []string{r.Name, strconv.Itoa(r.Partitions), strconv.Itoa(r.Replication), strconv.Itoa(r.Leaderless)})
+				}
+				s.table("TOPIC PARTITIONS REPLICATION LEADERLESS", lines)
+			})
+		})}
+	cmd.Flags().BoolVar(&internal, "internal", false, "also list internal topics")
+	return cmd
+}
+
+func topicCreate(o *options) *cobra.Command {
+	var partitions int32
+	var replication int16
+	var configs []string
+	var dry, mayExist bool
+	cmd := &cobra.Command{Use: "create TOPIC...", Short: "Create topics", Args: cobra.MinimumNArgs(1),
+		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
+			set, err := pairs(configs)
+			if err != nil {
+				return err
+			}
+			if err := s.FromTyped(config.Topics, set); err != nil {
+				return err
+			}
+			create := s.Admin.CreateTopics
+			if dry {
+				create = s.Admin.ValidateCreateTopics
+			}
+			all, err := create(ctx, partitions, replication, set, names...)
+			if err != nil {
+				return err
+			}
+			var changes []kadm.AlterConfig
+			for _, name := range slices.Sorted(maps.Keys(set)) {
+				changes = append(changes, kadm.AlterConfig{Name: name, Value: set[name]})
+			}
+			s.NoteInert(config.Topics, changes)
+			var errs []error
+			for _, r := range all.Sorted() {
+				switch {
+				case mayExist && errors.Is(r.Err, kerr.TopicAlreadyExists):
+					fmt.Fprintf(s.errs, "%s exists, and stays as it is\n", r.Topic)
+				case r.Err != nil:
+					errs = append(errs, fmt.Errorf("%s: %w", r.Topic, client.Refusal(r.Err, r.ErrMessage)))
+				case dry:
+					fmt.Fprintf(s.errs, "%s could be created\n", r.Topic)
+				default:
+					fmt.Fprintf(s.errs, "%s created: %d partitions, replication factor %d\n", r.Topic, r.NumPartitions, r.ReplicationFactor)
+				}
+			}
+			return errors.Join(errs...)
+		})}
+	f := cmd.Flags()
+	f.Int32VarP(&partitions, "partitions", "p", -1, "the number of partitions; -1 takes the cluster's default")
+	f.Int16VarP(&replication, "replication-factor", "r", -1, "the number of replicas of each partition; -1 takes the cluster's default")
+	f.StringArrayVarP(&configs, "config", "c", nil, "a config as name=value, for example retention.ms=7d; may be repeated")
+	f.BoolVar(&mayExist, "if-not-exists", false, "a topic that exists is no error, whatever its partitions and configs are")
+	f.BoolVar(&dry, "dry-run", false, "only check the request")
+	return cmd
+}
+
+// pairs parses name=value arguments.
+func pairs(args []string) (map[string]*string, error) {
+	out := map[string]*string{}
+	for _, a := range args {
+		name, value, ok := strings.Cut(a, "=")
+		if !ok || name == "" {
+			return nil, fmt.Errorf("%q is not name=value", a)
+		}
+		out[name] = &value
+	}
+	return out, nil
+}
+
+func topicDescribe(o *options) *cobra.Command {
+	var all bool
+	cmd := &cobra.Command{Use: "describe TOPIC...", Short: "Show topics with their partitions and configs", Args: cobra.MinimumNArgs(1),
+		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
+			details, err := s.DescribeTopics(ctx, names, all)
+			if err != nil {
+				return err
+			}
+			return s.print(details, func() {
+				for i, d := range details {
+					if i > 0 {
+						fmt.Fprintln(s.out)
+					}
+					s.showTopic(d)
+					s.showTiers(ctx, d)
+				}
+			})
+		})}
+	cmd.Flags().BoolVar(&all, "all-configs", false, "also show configs that have their default value")
+	return cmd
+}
+
+func (s *session) showTopic(d client.TopicDetail) {
+	fmt.Fprintf(s.out, "topic %s, id %s, %d partitions\n", d.Name, d.ID, len(d.Partitions))
+	for _, c := range d.Configs {
+		value := "(none)"
+		if c.Value != nil {
+			value = *c.Value
+		}
+		fmt.Fprintf(s.out, "  %s=%s\n", c.Name, value)
+	}
+	var lines [][]string
+	for _, p := range d.Partitions {
+		records := int64(-1)
+		if p.Start >= 0 && p.End >= 0 {
+			records = p.End - p.Start
+		}
+		lines = append(lines, []string{fmt.Sprint(p.Partition), client.Number(int64(p.Leader)), fmt.Sprint(p.LeaderEpoch), client.List(p.Replicas), client.List(p.ISR), client.List(p.Offline),
+			client.Number(p.Start), client.Number(p.End), client.Number(records), client.Number(p.Bytes)})
+	}
+	s.table("PARTITION LEADER EPOCH REPLICAS ISR OFFLINE START END RECORDS BYTES", lines)
+}
+
+// showTiers says where the records of a tiered topic are.
+func (s *session) showTiers(ctx context.Context, d client.TopicDetail) {
+	if !slices.ContainsFunc(d.Configs, func(c client.Config) bool {
+		return c.Name == config.RemoteEnable && c.Value != nil && strings.EqualFold(*c.Value, "true")
+	}) {
+		return
+	}
+	local, _ := s.Admin.ListLocalLogStartOffsets(ctx, d.Name) // The table has dashes then.
+	uploaded, _ := s.Admin.ListLatestRemoteOffsets(ctx, d.Name)
+	var lines [][]string
+	for _, p := range d.Partitions {
+		line := []string{fmt.Sprint(p.Partition), "-", "-"}
+		for i, all := range []kadm.ListedOffsets{local, uploaded} {
+			if l, ok := all.Lookup(d.Name, p.Partition); ok && l.Err == nil {
+				line[i+1] = client.Number(l.Offset)
+			}
+		}
+		lines = append(lines, line)
+	}
+	fmt.Fprintln(s.out, "BYTES counts only what a node has. The offsets of the tiers:")
+	s.table("PARTITION FIRST-LOCAL LAST-UPLOADED", lines)
+}
+
+func topicAlter(o *options) *cobra.Command {
+	var e edits
+	cmd := &cobra.Command{Use: "alter TOPIC...", Short: "Change the configs of topics", Args: cobra.MinimumNArgs(1),
+		Long: "Change the configs of topics. A lower retention or another cleanup policy can delete records. At a terminal the command only shows such a change, " +
+			"unless you give --execute.",
+		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
+			changes, err := e.list(s, config.Topics)
+			if err != nil {
+				return err
+			}
+			alter := s.Admin.AlterTopicConfigs
+			if e.dry {
+				alter = s.Admin.ValidateAlterTopicConfigs
+			} else if e.do.mustShow(s) {
+				rows, err := s.Alterations(ctx, changes, names)
+				if err != nil {
+					return err
+				}
+				if e.do.given || slices.ContainsFunc(rows, func(r client.Alteration) bool { return r.Loses }) {
+					return s.showAlter(rows)
+				}
+			}
+			all, err := alter(ctx, changes, names...)
+			if err != nil {
+				return err
+			}
+			s.NoteInert(config.Topics, changes)
+			if e.dry {
+				rows, _ := s.Alterations(ctx, changes, names) // The answers below have the errors.
+				for _, r := range rows {
+					if r.Loses && r.Config == config.RemoteEnable {
+						s.note(r.Topic + " would lose the records that only the bucket has")
+					}
+				}
+			}
+			var errs []error
+			for _, r := range all {
+				switch {
+				case r.Err != nil:
+					errs = append(errs, fmt.Errorf("%s: %w", r.Name, client.Refusal(r.Err, r.ErrMessage)))
+				case e.dry:
+					fmt.Fprintf(s.errs, "%s could be altered\n", r.Name)
+				default:
+					fmt.Fprintf(s.errs, "%s altered\n", r.Name)
+				}
+			}
+			return errors.Join(errs...)
+		})}
+	e.flags(cmd.Flags())
+	return cmd
+}

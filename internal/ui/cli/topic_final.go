@@ -1,0 +1,237 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+// This file has the commands on topics whose effect can't be undone (see consent).
+
+func topicGrow(o *options) *cobra.Command {
+	var to int
+	var dry bool
+	var do consent
+	cmd := &cobra.Command{Use: "grow TOPIC... --partitions N", Short: "Give topics more partitions", Args: cobra.MinimumNArgs(1),
+		Long: "Give topics more partitions. Keys then map to other partitions, so the order of a key's records is not kept across the change. " + consentHelp,
+		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
+			if to < 1 {
+				return errors.New("--partitions is missing: give the number of partitions that the topic should have")
+			}
+			grow := s.Admin.ValidateUpdatePartitions
+			if !dry {
+				if !s.mayAct(&do) {
+					return s.showGrow(ctx, names, to)
+				}
+				grow = s.Admin.UpdatePartitions
+			}
+			all, err := grow(ctx, to, names...)
+			if err != nil {
+				return err
+			}
+			var errs []error
+			for _, r := range all.Sorted() {
+				switch {
+				case r.Err != nil:
+					errs = append(errs, fmt.Errorf("%s: %w", r.Topic, client.Refusal(r.Err, r.ErrMessage)))
+				case dry:
+					fmt.Fprintf(s.errs, "%s could have %d partitions\n", r.Topic, to)
+				default:
+					fmt.Fprintf(s.errs, "%s has %d partitions\n", r.Topic, to)
+				}
+			}
+			return errors.Join(errs...)
+		})}
+	cmd.Flags().IntVarP(&to, "partitions", "p", 0, "the number of partitions that the topic should have")
+	cmd.Flags().BoolVar(&dry, "dry-run", false, "only check the request")
+	do.flag(cmd.Flags())
+	return cmd
+}
+
+// growRow is a topic that would get more partitions.
+type growRow struct {
+	Name string `json:"name"`
+	From int    `json:"from"`
+	To   int    `json:"to"`
+}
+
+func (s *session) showGrow(ctx context.Context, names []string, to int) error {
+	topics, err := s.Admin.ListTopicsWithInternal(ctx, names...)
+	if err != nil {
+		return err
+	}
+	rows := []growRow{}
+	for _, t := range topics.Sorted() {
+		if t.Err != nil {
+			return fmt.Errorf("%s: %w", t.Topic, t.Err)
+		}
+		rows = append(rows, growRow{t.Topic, len(t.Partitions), to})
+	}
+	return errors.Join(s.print(rows, func() {
+		var lines [][]string
+		for _, r := range rows {
+			lines = append(lines, []string{r.Name, strconv.Itoa(r.From), strconv.Itoa(r.To)})
+		}
+		s.table("TOPIC PARTITIONS TO", lines)
+	}), errNotExecuted)
+}
+
+// trimRow is a partition after a trim.
+type trimRow struct {
+	Partition int32 `json:"partition"`
+	Start     int64 `json:"start_offset"`
+}
+
+// trimPlan is a partition before a trim, and the effect that the trim would have.
+type trimPlan struct {
+	trimRow
+	Before  int64 `json:"new_start_offset"`
+	Offsets int64 `json:"deleted_offsets"`
+	End     int64 `json:"end_offset"`
+}
+
+func topicTrim(o *options) *cobra.Command {
+	var before string
+	var partitions []int32
+	var do consent
+	cmd := &cobra.Command{Use: "trim TOPIC --before POSITION", Short: "Delete a topic's oldest records", Args: cobra.ExactArgs(1),
+		Long: "Delete a topic's oldest records, up to a position in each partition. " + consentHelp + " " + client.PositionHelp + ".",
+		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
+			if before == "" {
+				return errors.New("--before is missing: give the position up to which records should be deleted. " + client.PositionHelp)
+			}
+			found, err := s.Resolve(ctx, names[0], before, partitions)
+			if err != nil {
+				return err
+			}
+			if !s.mayAct(&do) {
+				return s.showTrim(found)
+			}
+			return s.trim(ctx, found)
+		})}
+	cmd.Flags().StringVar(&before, "before", "", "delete the records before this position")
+	cmd.Flags().Int32SliceVar(&partitions, "partition", nil, "only these partitions")
+	do.flag(cmd.Flags())
+	return cmd
+}
+
+func (s *session) showTrim(found client.Places) error {
+	rows := []trimPlan{}
+	for _, p := range found.All {
+		rows = append(rows, trimPlan{trimRow{p.Partition, p.Log.Start}, p.At, p.At - p.Log.Start, p.Log.End})
+	}
+	return errors.Join(s.print(rows, func() {
+		var lines [][]string
+		for _, r := range rows {
+			lines = append(lines, []string{fmt.Sprint(r.Partition), fmt.Sprint(r.Start), fmt.Sprint(r.Before), fmt.Sprint(r.Offsets), fmt.Sprint(r.End)})
+		}
+		s.table("PARTITION START NEW-START DELETED END", lines)
+	}), errNotExecuted)
+}
+
+func (s *session) trim(ctx context.Context, found client.Places) error {
+	at := kadm.Offsets{}
+	for _, p := range found.All {
+		at.AddOffset(found.Topic, p.Partition, p.At, -1)
+	}
+	deleted, err := s.Admin.DeleteRecords(ctx, at)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	rows := []trimRow{}
+	for _, r := range deleted.Sorted() {
+		if errors.Is(r.Err, kerr.PolicyViolation) {
+			r.Err = fmt.Errorf("%w (a mirror follows the trims of its source, and cleanup.policy=compact allows none)", r.Err)
+		}
+		if r.Err != nil {
+			errs = append(errs, fmt.Errorf("%s-%d: %w", r.Topic, r.Partition, r.Err))
+			continue
+		}
+		rows = append(rows, trimRow{r.Partition, r.LowWatermark})
+	}
+	errs = append(errs, s.print(rows, func() {
+		var lines [][]string
+		for _, r := range rows {
+			lines = append(lines, []string{fmt.Sprint(r.Partition), fmt.Sprint(r.Start)})
+		}
+		s.table("PARTITION START", lines)
+	}))
+	return errors.Join(errs...)
+}
+
+func topicDelete(o *options) *cobra.Command {
+	var do deletion
+	cmd := &cobra.Command{Use: "delete TOPIC...", Short: "Delete topics and all their records", Args: cobra.MinimumNArgs(1),
+		Long: "Delete topics and all their records. " + consentHelp,
+		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			names, err := do.names(ctx, s, args, topicNames)
+			if len(names) == 0 {
+				return err
+			}
+			if !s.mayAct(&do.consent) {
+				return s.showDelete(ctx, names)
+			}
+			all, err := s.Admin.DeleteTopics(ctx, names...)
+			if err != nil {
+				return err
+			}
+			var errs []error
+			for _, r := range all.Sorted() {
+				if r.Err != nil {
+					errs = append(errs, fmt.Errorf("%s: %w", r.Topic, client.Refusal(r.Err, r.ErrMessage)))
+					continue
+				}
+				fmt.Fprintf(s.errs, "%s deleted\n", r.Topic)
+			}
+			return errors.Join(errs...)
+		})}
+	do.flags(cmd)
+	return cmd
+}
+
+// deleteRow is a topic that would be deleted.
+type deleteRow struct {
+	Name       string `json:"name"`
+	Partitions int    `json:"partitions"`
+	Records    int64  `json:"records"` // the number of offsets in its logs; -1: unknown
+	Bytes      int64  `json:"bytes"`   // of one replica of each partition; -1: unknown
+}
+
+func (s *session) showDelete(ctx context.Context, names []string) error {
+	details, err := s.DescribeTopics(ctx, names, false)
+	if err != nil {
+		return err
+	}
+	rows := []deleteRow{}
+	for _, d := range details {
+		row := deleteRow{Name: d.Name, Partitions: len(d.Partitions)}
+		for _, p := range d.Partitions {
+			if p.Start < 0 || p.End < 0 || row.Records < 0 {
+				row.Records = -1
+			} else {
+				row.Records += p.End - p.Start
+			}
+			if p.Bytes < 0 || row.Bytes < 0 {
+				row.Bytes = -1
+			} else {
+				row.Bytes += p.Bytes
+			}
+		}
+		rows = append(rows, row)
+	}
+	return errors.Join(s.print(rows, func() {
+		var lines [][]string
+		for _, r := range rows {
+			lines = append(lines, []string{r.Name, strconv.Itoa(r.Partitions), client.Number(r.Records), client.Number(r.Bytes)})
+		}
+		s.table("TOPIC PARTITIONS RECORDS BYTES", lines)
+	}), errNotExecuted)
+}

@@ -1,0 +1,159 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+func txnCommand() *cobra.Command {
+	o := &options{}
+	cmd := connected(&cobra.Command{Use: "txn", Short: "Show transactions, and end those that hang",
+		Long: "Show transactions, and end those that hang. Consumers that read committed records only wait for the oldest open transaction of a partition."}, o)
+	cmd.AddCommand(txnList(o), txnDescribe(o), txnAbort(o), txnFindHanging(o))
+	return cmd
+}
+
+func txnList(o *options) *cobra.Command {
+	var states []string
+	var longer time.Duration
+	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List transactional ids", Args: cobra.NoArgs,
+		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+			req := kmsg.NewPtrListTransactionsRequest()
+			req.StateFilters, req.DurationFilterMillis = states, -1
+			if longer > 0 {
+				req.DurationFilterMillis = longer.Milliseconds()
+			}
+			rows, err := s.Transactions(ctx, req)
+			return errors.Join(s.print(rows, func() {
+				var lines [][]string
+				for _, r := range rows {
+					lines = append(lines, []string{r.ID, r.State, fmt.Sprint(r.ProducerID), fmt.Sprint(r.Node)})
+				}
+				s.table("ID STATE PRODUCER COORDINATOR", lines)
+			}), err)
+		})}
+	cmd.Flags().StringSliceVar(&states, "state", nil, "list only ids whose transaction is in one of these states, such as Ongoing or Empty")
+	config.DurationVar(cmd.Flags(), &longer, "longer-than", 0, "list only transactions that have been open for longer, such as 10m")
+	return cmd
+}
+
+func txnDescribe(o *options) *cobra.Command {
+	return &cobra.Command{Use: "describe ID...", Short: "Show transactional ids and the partitions of their transactions", Args: cobra.MinimumNArgs(1),
+		RunE: o.run(func(ctx context.Context, s *session, ids []string) error {
+			var out []client.TransactionDetail
+			for _, id := range ids {
+				d, err := s.DescribeTransaction(ctx, id)
+				if err != nil {
+					return fmt.Errorf("transactional id %s: %w", id, err)
+				}
+				out = append(out, d)
+			}
+			return s.print(out, func() {
+				for _, d := range out {
+					started := "no open transaction"
+					if d.Started != nil {
+						started = "open since " + *d.Started
+					}
+					fmt.Fprintf(s.out, "%s: %s, producer %d epoch %d, timeout %s, %s\n", d.ID, d.State, d.ProducerID, d.Epoch, d.Timeout, started)
+					for _, p := range d.Partitions {
+						if p.Missing {
+							fmt.Fprintf(s.out, "  %s-%d does not exist any more, and the transaction's records there are lost: create the topic, and write them again\n", p.Topic, p.Partition)
+							continue
+						}
+						fmt.Fprintf(s.out, "  %s-%d\n", p.Topic, p.Partition)
+					}
+				}
+			})
+		})}
+}
+
+func txnAbort(o *options) *cobra.Command {
+	var topic string
+	var partition int32
+	var start int64
+	cmd := &cobra.Command{Use: "abort [ID]", Short: "Abort a transaction",
+		Long: "Abort the open transaction of a transactional id, and fence its producer: it can't write any more until it starts again. A commit that is already decided stays.\n\n" +
+			"A transaction that find-hanging has found is aborted with --topic, --partition and --start-offset. Only do that if no producer uses it.",
+		Example: "  chronik txn abort payments-1\n  chronik txn abort --topic orders --partition 3 --start-offset 4711",
+		Args:    cobra.MaximumNArgs(1),
+		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			switch {
+			case len(args) == 1 && topic == "":
+				return s.Fence(ctx, args[0])
+			case len(args) == 0 && topic != "" && partition >= 0 && start >= 0:
+				return s.abortHanging(ctx, topic, partition, start)
+			}
+			return errors.New("name a transactional id, or --topic, --partition and --start-offset of a transaction that hangs")
+		})}
+	f := cmd.Flags()
+	f.StringVar(&topic, "topic", "", "the topic of a transaction that hangs")
+	f.Int32Var(&partition, "partition", -1, "its partition")
+	f.Int64Var(&start, "start-offset", -1, "the offset of its first record there")
+	return cmd
+}
+
+// abortHanging writes an abort marker for the transaction that begins at an offset.
+func (s *session) abortHanging(ctx context.Context, topic string, partition int32, start int64) error {
+	producers, err := s.OpenProducers(ctx, topic, []int32{partition})
+	if err != nil {
+		return err
+	}
+	for _, p := range producers {
+		if p.Start != start {
+			continue
+		}
+		req := kmsg.NewPtrWriteTxnMarkersRequest()
+		req.Markers = []kmsg.WriteTxnMarkersRequestMarker{{
+			ProducerID: p.ProducerID, ProducerEpoch: p.Epoch, CoordinatorEpoch: max(p.CoordinatorEpoch, 0),
+			Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: topic, Partitions: []int32{partition}}},
+		}}
+		resp, err := req.RequestWith(ctx, s.Client)
+		if err != nil {
+			return err
+		}
+		for _, m := range resp.Markers {
+			for _, t := range m.Topics {
+				for _, x := range t.Partitions {
+					if err := kerr.ErrorForCode(x.ErrorCode); err != nil {
+						return fmt.Errorf("%s-%d: %w", topic, partition, err)
+					}
+				}
+			}
+		}
+		return nil
+	}
+	return fmt.Errorf("no open transaction begins at offset %d of %s-%d: chronik txn find-hanging lists them", start, topic, partition)
+}
+
+func txnFindHanging(o *options) *cobra.Command {
+	var topics []string
+	var longer time.Duration
+	cmd := &cobra.Command{Use: "find-hanging", Short: "Find transactions that are open in a partition, and that no coordinator knows",
+		Long: "Find transactions that are open in a partition, and that no coordinator knows. Nothing would end them, and readers of committed records wait for them.\n\n" +
+			"You need permission to describe all transactional ids. Otherwise the live transactions of the others are listed too.",
+		Args: cobra.NoArgs,
+		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+			rows, err := s.Hanging(ctx, topics, longer)
+			if err != nil {
+				return err
+			}
+			var lines [][]string
+			for _, p := range rows {
+				lines = append(lines, []string{p.Topic, fmt.Sprint(p.Partition), strconv.FormatInt(p.Start, 10), fmt.Sprint(p.ProducerID), p.LastWrite})
+			}
+			return s.print(rows, func() { s.table("TOPIC PARTITION START_OFFSET PRODUCER LAST_WRITE", lines) })
+		})}
+	cmd.Flags().StringSliceVarP(&topics, "topic", "t", nil, "look into these topics only")
+	config.DurationVar(cmd.Flags(), &longer, "longer-than", time.Minute, "leave out transactions with a younger record")
+	return cmd
+}
