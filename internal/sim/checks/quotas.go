@@ -19,9 +19,10 @@ type Quotas struct {
 	Lifted time.Time
 	// Unsure are processes that have failed to send an answer. It is unknown whether they have
 	// counted it, so their answers to clients are not checked any more.
-	Unsure map[*engine.Process]bool
-	seen   map[*engine.Process]*quota.Set // which was checked last
-	usages map[usageOf]*usage
+	Unsure  map[*engine.Process]bool
+	seen    map[*engine.Process]*quota.Set // which was checked last
+	sighted map[*engine.Process]sighting
+	usages  map[usageOf]*usage
 }
 
 // EntityQuotas has the quotas that an administrator has set for an entity: a user, a client id, or
@@ -40,7 +41,8 @@ type Alteration struct{ to quota.Values }
 
 // NewQuotas returns Quotas for these entities.
 func NewQuotas(w *Model, entities []*EntityQuotas) *Quotas {
-	return &Quotas{w: w, Entities: entities, Unsure: map[*engine.Process]bool{}, seen: map[*engine.Process]*quota.Set{}, usages: map[usageOf]*usage{}}
+	return &Quotas{w: w, Entities: entities, Unsure: map[*engine.Process]bool{}, seen: map[*engine.Process]*quota.Set{},
+		sighted: map[*engine.Process]sighting{}, usages: map[usageOf]*usage{}}
 }
 
 // Begin notes that an alteration is about to be asked for.
@@ -97,12 +99,12 @@ func (q *Quotas) Observe() {
 		if !n.Up() || n.Process.Core == nil {
 			continue
 		}
+		q.follow(n.Process)
 		s := n.Image().Quotas
 		if s == q.seen[n.Process] {
 			continue
 		}
 		q.seen[n.Process] = s
-		q.changed(n.Process, s)
 		for _, t := range q.Entities {
 			if v := s.Of(t.Of); v != (quota.Values{}) && !among(t.asked, v) {
 				q.w.Fail("node %d has %s: no alteration has asked for exactly that", n.ID, describeQuota(t.Of, v))
@@ -171,12 +173,24 @@ func (u *usage) spend(now time.Time, rate, seconds float64) {
 	}
 }
 
-// changed notes that a process has new quotas.
-func (q *Quotas) changed(p *engine.Process, s *quota.Set) {
+// sighting says which quotas a process had at a time of its clock.
+type sighting struct {
+	quotas *quota.Set
+	at     time.Time
+}
+
+// follow applies a process's new quotas to the least debts. The process may have had them since just
+// after the last sighting, so they count from then on.
+func (q *Quotas) follow(p *engine.Process) {
+	last, s := q.sighted[p], p.Core.Metadata().Image().Quotas
+	q.sighted[p] = sighting{s, p.Clock().Now()}
+	if s == last.quotas {
+		return
+	}
 	for key, u := range q.usages {
 		for who := range u.clients { // All that still share the quota have the same rate.
 			if rate, of := limit(s, key.kind, who); key.p == p && of == key.of && rate > 0 && rate != u.least.rate {
-				u.least.advance(p.Clock().Now(), rate)
+				u.least.advance(last.at, rate)
 			}
 		}
 	}
@@ -225,6 +239,7 @@ func (q *Quotas) Limited(p *engine.Process, k quota.Kind, who Who) bool {
 // A connection is not read while the client has to wait. So each connection may bring one request
 // that the quota does not cover.
 func (q *Quotas) Spend(p *engine.Process, k quota.Kind, who Who, conn any, n float64, since time.Time) (least, most time.Duration) {
+	q.follow(p)
 	rate, of := limit(p.Core.Metadata().Image().Quotas, k, who)
 	if rate == 0 {
 		return 0, 0
