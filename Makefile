@@ -14,10 +14,13 @@ RECORDS ?= 1000000
 LINES ?= 100000
 TOPICS ?= 10000
 
-.PHONY: help build test long docs vet staticcheck fmt-check race fuzz sim sim-otherprocessor sim-otherprocessor-prepare soak walks everycut everyfault powercuts compaction cluster chaos coordinators idle proto dump-segments clients clients-prepare conformance sequences promises-kafka bench bench-groups bench-growth bench-tls console console-pictures mutants upgrade monitoring release release-check release-check-prepare
+# No target makes a file of its name.
+.PHONY: $(shell sed -nE 's/^([a-z-]+):.*/\1/p' $(MAKEFILE_LIST))
+
+##@ Build and lint
 
 help: ## list the targets
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
+	@sed -nE 's/^##@ (.*)/\n\1/p; s/^([a-z-]+):.*## /  \1\t/p' $(MAKEFILE_LIST) | expand -t 30
 
 build: ## static binaries in bin/
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags='-s -w' -o bin/ ./cmd/...
@@ -25,33 +28,18 @@ build: ## static binaries in bin/
 release: ## all packages, for all systems, in dist/
 	cd deploy && $(GO) run ./release -o $(CURDIR)/dist
 
-release-check: release release-check-prepare ## try the packages in dist/: install it, start it, upgrade it
-	bash test/release/run.sh
-
-release-check-prepare: ## install the programs that it needs
-	bash test/release/prepare.sh
-
-.PHONY: workflows manual
-ACTIONLINT_VERSION = v1.7.12
-workflows: ## check the GitHub workflows with actionlint, installed by its module name
-	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@$(ACTIONLINT_VERSION) .github/workflows/*.yml
-
-manual: ## the examples of docs/clients.md that need Java, Maven, Python, Node or Compose
-	CHRONIK_MANUAL=1 $(GO) test ./test/readme -run TestInstalled -count=1 -v -timeout 30m
-
-test: ## all tests, with short runs of the long ones
-	$(GO) test ./...
-
-long: ## the tests that take too long for a plain "go test", and more of those that repeat
-	tests=$$($(GO) run ./test/longtests) && CHRONIK_LONG=1 $(GO) test -vet=off -p 3 -timeout 30m $$tests
-
-.PHONY: answers
-answers: ## of the long tests, those of what clients see: Kafka's recorded answers, the promises, the manual's commands
-	$(GO) test -vet=off -p 3 -count=1 ./test/conformance ./test/promises ./test/readme \
-	  -run '^(TestAnswersAreKafkas|TestEveryClientGetsWhatKafkaPromises|TestPrograms|TestTutorial|TestQueues)$$'
-
 docs: ## write the pages of docs/ that are made from code
 	CHRONIK_WRITE_DOCS=1 $(GO) test ./internal/config ./internal/node ./internal/kafka/broker ./internal/ui/cli -run TestDocs -count=1
+
+proto: ## regenerate protobuf code (needs protoc)
+	$(GO) install google.golang.org/protobuf/cmd/protoc-gen-go@$(PROTOC_GEN_GO_VERSION)
+	PATH="$$($(GO) env GOPATH)/bin:$$PATH" $(GO) generate ./internal/raft/transport/... ./internal/cluster/controller/...
+
+console-pictures: ## the pictures of the console in README and docs/ (needs Chromium)
+	CHRONIK_PICTURES=$(CURDIR)/docs sh test/console/run.sh $(GO) test ./test/console -run TestPictures -count=1
+
+fmt-check: ## fails if gofmt would change a file
+	@out=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$out" || { echo "gofmt would change:"; echo "$$out"; exit 1; }
 
 vet: ## go vet
 	$(GO) vet ./...
@@ -61,27 +49,69 @@ staticcheck: ## staticcheck, installed by its module name
 	  || $(GO) install honnef.co/go/tools/cmd/staticcheck@$(STATICCHECK_VERSION)
 	"$$($(GO) env GOPATH)/bin/staticcheck" ./...
 
-fmt-check: ## fails if gofmt would change a file
-	@out=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$out" || { echo "gofmt would change:"; echo "$$out"; exit 1; }
+ACTIONLINT_VERSION = v1.7.12
+workflows: ## check the GitHub workflows with actionlint, installed by its module name
+	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@$(ACTIONLINT_VERSION) .github/workflows/*.yml
 
-SERVER_CORE = $(addprefix ./internal/,kafka/broker coord raft/multiraft node partition storage/segment/files raft/transport storage/wal)
-race: ## the race detector on the packages with goroutines; BRIEF=1 on the server's core alone
-	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 20m $(if $(BRIEF),$(SERVER_CORE),$$($(GO) list ./internal/... | grep -vE '/internal(/sim)?$$') ./chroniktest .)
+##@ Tests that need only Go
+
+test: ## the quick tests
+	$(GO) test ./...
+
+long: ## the tests that take too long for a plain "go test", and more of those that repeat
+	tests=$$($(GO) run ./test/longtests) && CHRONIK_LONG=1 $(GO) test -vet=off -p 3 -timeout 30m $$tests
+
+answers: ## of the long tests, those of what clients see: Kafka's recorded answers, the promises, the manual's commands
+	$(GO) test -vet=off -p 3 -count=1 ./test/conformance ./test/promises ./test/readme \
+	  -run '^(TestAnswersAreKafkas|TestEveryClientGetsWhatKafkaPromises|TestPrograms|TestTutorial|TestQueues)$$'
+
+RACE = CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 20m
+RACE_PACKAGES = $(addprefix ./internal/,storage/wal storage/segment/files raft/transport raft/multiraft coord kafka/broker)
+RACE_CLUSTERS = CloseUnderLoadLosesNothing|PartitionMovesUnderLoad|TransactionsAreThereWholeOrNotAtAll|ShareConsumersFinishAllJobsThroughFailovers|ConsumerGroupRebalancesAndSurvivesItsCoordinator
+race: ## the race detector on the packages with goroutines; BRIEF=1 on the server's core and a few clusters
+ifdef BRIEF
+	$(RACE) $(RACE_PACKAGES)
+	$(RACE) ./internal/node -run '^Test($(RACE_CLUSTERS))$$'
+else
+	$(RACE) $$($(GO) list ./internal/... | grep -vE '/internal(/sim)?$$') ./chroniktest .
+endif
 
 fuzz: ## every fuzz target for FUZZTIME, two at a time
 	GO="$(GO)" FUZZTIME=$(FUZZTIME) sh test/fuzz.sh
 
+mutants: ## planted bugs, each of which a test must catch; ONLY=id,id plants those, SAMPLE=1 a few, LIST=1 none but prints them
+	$(GO) run ./test/mutants/run $(if $(ONLY),-only $(ONLY)) $(if $(SAMPLE),-sample) $(if $(LIST),-list)
+
+upgrade: MINUTES = 0
+upgrade: RELEASES = e2732a96 $(if $(BRIEF),,ca231d9d e197422 d31a3a6)
+upgrade: ## upgrade a cluster of each release under load, then further ones in every order for MINUTES; BRIEF=1 only the release before
+	for from in $(RELEASES); do CHRONIK_UPGRADE_FROM=$$from CHRONIK_UPGRADE_MINUTES=$(MINUTES) CHRONIK_UPGRADE_SEED=$(SEED) $(GO) test ./test/upgrade -count=1 -v -timeout 0 || exit 1; done
+
+cluster: ## real processes, leaders killed -9 CYCLES times under load
+	CHRONIK_CLUSTER_CYCLES=$(CYCLES) $(GO) test ./test/cluster -count=1 -v -timeout 60m
+
+coordinators: ## coordinators of a consumer group killed -9 20 times while it consumes RECORDS
+	CHRONIK_GROUP_RECORDS=$(RECORDS) $(GO) test ./test/cluster -run TestGroupMissesNothing -count=1 -v -timeout 60m
+
+chaos: ## real processes, links, clients and disks broken for MINUTES; SEED repeats a schedule
+	CHRONIK_CHAOS_MINUTES=$(MINUTES) CHRONIK_CHAOS_SEED=$(SEED) $(GO) test ./test/chaos -count=1 -v -timeout 0
+
+idle: ## three real servers with 1,000 idle partitions for MINUTES: no elections, and their cost
+	CHRONIK_IDLE_MINUTES=$(MINUTES) $(GO) test ./test/cluster -run TestIdleClusterElectsNobody -count=1 -v -timeout 0
+
+##@ Simulated clusters and disks
+
 sim: ## clusters in one thread, SEEDS of them from FROM on
 	$(GO) run ./cmd/chronik sim --from $(FROM) --seeds $(SEEDS) --require-all-faults
 
-sim-otherprocessor: ## the same seeds on amd64 and arm64 (QEMU): the same traces
-	GO="$(GO)" sh test/sim/otherprocessor.sh
-
-sim-otherprocessor-prepare: ## install and build what that needs, and no more
-	GO="$(GO)" sh test/sim/otherprocessor.sh -prepare
-
 soak: ## the same for MINUTES, each time from other seeds
-	$(GO) run ./cmd/chronik sim --from $$(date +%s)000 --seeds 1000000000 --minutes $(MINUTES)
+	$(GO) run ./cmd/chronik sim --from $$(date +%s)000 --seeds 1000000000 --minutes $(MINUTES) --require-all-faults
+
+walks: ## clusters whose operator moves, removes and cancels at random, with and without checked clients, WALKS of them from FROM on
+	CHRONIK_WALKS=$(FROM):$(WALKS) $(GO) test ./internal/sim -run 'TestRandomMoves|TestRandomNodes|TestRandomOldDisks|TestRandomClients|TestRandomPowerCuts' -count=1 -timeout 0
+
+powercuts: ## the power of whole clusters fails CUTS times, from seed FROM on: nothing acknowledged may be lost
+	$(GO) run ./cmd/chronik sim --power --cuts $(CUTS) --from $(FROM) --require-all-faults
 
 everycut: SEEDS = 4
 everycut: ## the power fails before every operation of the file system, SEEDS times from seed FROM on; 100 times as many runs with kills and errors
@@ -91,38 +121,49 @@ everyfault: ## all cases of damage and power cuts in tiny logs, on one replica a
 	CHRONIK_EVERY_FAULT=1 $(GO) test ./internal/partition -run TestEveryFault -count=1 -v -timeout 0
 	CHRONIK_EVERY_FAULT=1 $(GO) test ./internal/storage/segment -count=1 -timeout 0
 
-powercuts: ## the power of whole clusters fails CUTS times, from seed FROM on: nothing acknowledged may be lost
-	$(GO) run ./cmd/chronik sim --power --cuts $(CUTS) --from $(FROM)
-
-walks: ## clusters whose operator moves, removes and cancels at random, with and without checked clients, WALKS of them from FROM on
-	CHRONIK_WALKS=$(FROM):$(WALKS) $(GO) test ./internal/sim -run 'TestRandomMoves|TestRandomNodes|TestRandomOldDisks|TestRandomClients|TestRandomPowerCuts' -count=1 -timeout 0
-
-chaos: ## real processes, links, clients and disks broken for MINUTES; SEED repeats a schedule
-	CHRONIK_CHAOS_MINUTES=$(MINUTES) CHRONIK_CHAOS_SEED=$(SEED) $(GO) test ./test/chaos -count=1 -v -timeout 0
-
 compaction: MINUTES = 60
 compaction: FROM =
 compaction: ## random compaction, damage and repair of replicas for MINUTES, with new seeds or those from FROM on
 	CHRONIK_COMPACTION_FROM=$(FROM) CHRONIK_COMPACTION_MINUTES=$(MINUTES) $(GO) test ./internal/partition -run 'TestRandomCompactionDamageAndRepair|TestRandomChangesBetweenChunks|TestRandomLossesOfDirectories|TestRandomLossesOfOpenFiles' -count=1 -timeout 0
 
-cluster: ## real processes, leaders killed -9 CYCLES times under load
-	CHRONIK_CLUSTER_CYCLES=$(CYCLES) $(GO) test ./test/cluster -count=1 -v -timeout 60m
+sim-otherprocessor: ## the same seeds on amd64 and arm64 (QEMU): the same traces
+	GO="$(GO)" sh test/sim/otherprocessor.sh
 
-upgrade: MINUTES = 0
-upgrade: RELEASES = e2732a96 ca231d9d e197422 d31a3a6
-upgrade: ## upgrade a cluster of each release under load, then further ones in every order for MINUTES
-	for from in $(RELEASES); do CHRONIK_UPGRADE_FROM=$$from CHRONIK_UPGRADE_MINUTES=$(MINUTES) CHRONIK_UPGRADE_SEED=$(SEED) $(GO) test ./test/upgrade -count=1 -v -timeout 0 || exit 1; done
+sim-otherprocessor-prepare: ## install and build what that needs, and no more
+	GO="$(GO)" sh test/sim/otherprocessor.sh -prepare
 
-coordinators: ## coordinators of a consumer group killed -9 20 times while it consumes RECORDS
-	CHRONIK_GROUP_RECORDS=$(RECORDS) $(GO) test ./test/cluster -run TestGroupMissesNothing -count=1 -v -timeout 60m
+##@ Tests with other programs, which they install
 
-idle: ## three real servers with 1,000 idle partitions for MINUTES: no elections, and their cost
-	CHRONIK_IDLE_MINUTES=$(MINUTES) $(GO) test ./test/cluster -run TestIdleClusterElectsNobody -count=1 -v -timeout 0
+clients: ## real clients of many languages against a cluster, LINES records each; ONLY=name,name runs some, BRIEF=1 leaves out transactions, MirrorMaker, TLS and most cases of queues
+	$(GO) run ./test/clients -lines $(LINES) $(if $(BRIEF),-brief) $(if $(ONLY),-only $(ONLY),$(if $(CI)$(BRIEF),,-docs docs/compatibility.md))
 
-monitoring: ## alert rules and dashboard with a real Prometheus: each alert must fire for its fault
-	GO="$(GO)" sh test/monitoring/run.sh
+clients-prepare: ## install the programs that it needs
+	$(GO) run ./test/clients -prepare $(if $(BRIEF),-brief)
 
-.PHONY: tiered emulators
+manual: ## the examples of docs/clients.md that need Java, Maven, Python, Node or Compose
+	CHRONIK_MANUAL=1 $(GO) test ./test/readme -run TestInstalled -count=1 -v -timeout 30m
+
+conformance: ## Kafka's answers recorded anew, ours compared with them (needs Java and Maven)
+	bash test/conformance/run.sh
+
+sequences: ## random sequences of clients on Kafka and on Chronik, COUNT of each kind from the seed FIRST (needs Java and Maven)
+	bash test/conformance/sequences.sh
+
+promises-kafka: ## the promises to clients, checked on Apache Kafka (needs Java and Maven)
+	bash test/kafka/kafka.sh with bash -c 'CHRONIK_PROMISES_BROKERS=$$KAFKA_BROKERS $(GO) test ./test/promises -run TestEveryClient -count=1 -v'
+
+dump-segments: ## Kafka's own DumpLogSegments reads our segments (needs Java and Maven)
+	bash test/dumplogsegments/run.sh
+
+KAFKAS ?= 4.4.0 3.9.1
+links: ## move from each of the Apache KAFKAS by a link, with TLS, logins, kills and Kafka Streams (needs Java and Maven)
+	for v in $(KAFKAS); do KAFKA_VERSION=$$v CHRONIK_LINKS=1 $(GO) test -vet=off ./test/operator -run FromApacheKafka -count=1 -v -timeout 20m || exit 1; done
+
+AVRO_JARS ?= $(HOME)/.cache/chronik-avro
+avro-java: ## Avro's Java library prints and judges 10,000 random pairs of schemas as we do, from SEED (needs Java and Maven)
+	mvn -q -B -f test/avro/pom.xml dependency:copy-dependencies -DoutputDirectory=$(AVRO_JARS)
+	$(GO) run ./test/avro -jars $(AVRO_JARS) -seed $(SEED)
+
 BUCKET_TESTS = $(GO) test -vet=off ./internal/storage/objstore ./test/operator -run 'Store|Bucket' -count=1
 VERSITYGW_VERSION = v1.8.0
 tiered: ## tiered storage and backups with a real S3 server
@@ -138,48 +179,19 @@ emulators: ## the same with emulators of Google's and Azure's stores (needs Node
 	CHRONIK_AZURITE="$(EMULATORS)/node_modules/.bin/azurite-blob" $(BUCKET_TESTS)
 	CHRONIK_FAKE_GCS="$(EMULATORS)/fake-gcs-server" $(BUCKET_TESTS)
 
-.PHONY: links
-KAFKAS ?= 4.4.0 3.9.1
-links: ## move from each of the Apache KAFKAS by a link, with TLS, logins, kills and Kafka Streams (needs Java and Maven)
-	for v in $(KAFKAS); do KAFKA_VERSION=$$v CHRONIK_LINKS=1 $(GO) test -vet=off ./test/operator -run FromApacheKafka -count=1 -v -timeout 20m || exit 1; done
-
-proto: ## regenerate protobuf code (needs protoc)
-	$(GO) install google.golang.org/protobuf/cmd/protoc-gen-go@$(PROTOC_GEN_GO_VERSION)
-	PATH="$$($(GO) env GOPATH)/bin:$$PATH" $(GO) generate ./internal/raft/transport/... ./internal/cluster/controller/...
-
 console: ## a real browser uses the console (needs Chromium)
 	CHRONIK_CONSOLE=1 sh test/console/run.sh $(GO) test ./test/console -count=1 -v
 
-.PHONY: console-budget
-console-budget: ## measure the pages of the console with TOPICS topics and a partition of 1 GB
-	CHRONIK_CONSOLE_TOPICS=$(TOPICS) $(GO) test ./test/console -run TestBudget -count=1 -v -timeout 60m
+monitoring: ## alert rules and dashboard with a real Prometheus: each alert must fire for its fault
+	GO="$(GO)" sh test/monitoring/run.sh
 
-console-pictures: ## the pictures of the console in README and docs/ (needs Chromium)
-	CHRONIK_PICTURES=$(CURDIR)/docs sh test/console/run.sh $(GO) test ./test/console -run TestPictures -count=1
+release-check: release release-check-prepare ## try the packages in dist/: install it, start it, upgrade it
+	bash test/release/run.sh
 
-.PHONY: avro-java
-AVRO_JARS ?= $(HOME)/.cache/chronik-avro
-avro-java: ## Avro's Java library prints and judges 10,000 random pairs of schemas as we do, from SEED (needs Java and Maven)
-	mvn -q -B -f test/avro/pom.xml dependency:copy-dependencies -DoutputDirectory=$(AVRO_JARS)
-	$(GO) run ./test/avro -jars $(AVRO_JARS) -seed $(SEED)
+release-check-prepare: ## install the programs that it needs
+	bash test/release/prepare.sh
 
-dump-segments: ## Kafka's own DumpLogSegments reads our segments (needs Java and Maven)
-	bash test/dumplogsegments/run.sh
-
-clients: ## real clients of many languages against a cluster, LINES records each; ONLY=name,name runs some, BRIEF=1 leaves out transactions, MirrorMaker, TLS and most cases of queues
-	$(GO) run ./test/clients -lines $(LINES) $(if $(BRIEF),-brief) $(if $(ONLY),-only $(ONLY),$(if $(CI)$(BRIEF),,-docs docs/compatibility.md))
-
-clients-prepare: ## install the programs that it needs
-	$(GO) run ./test/clients -prepare $(if $(BRIEF),-brief)
-
-conformance: ## Kafka's answers recorded anew, ours compared with them (needs Java and Maven)
-	bash test/conformance/run.sh
-
-sequences: ## random sequences of clients on Kafka and on Chronik, COUNT of each kind from the seed FIRST (needs Java and Maven)
-	bash test/conformance/sequences.sh
-
-promises-kafka: ## the promises to clients, checked on Apache Kafka (needs Java and Maven)
-	bash test/kafka/kafka.sh with bash -c 'CHRONIK_PROMISES_BROKERS=$$KAFKA_BROKERS $(GO) test ./test/promises -run TestEveryClient -count=1 -v'
+##@ Benchmarks
 
 bench: ## beside Apache Kafka (needs Java 17 and Maven) and NATS: a table in Markdown; ROWS=name,name ROUNDS= DURATION= WARMUP= DIR= in MINUTES at most, or BENCH="flags workload"
 	$(GO) run ./bench $(if $(BENCH),$(BENCH),$(if $(ROWS),-rows $(ROWS)) $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(DURATION),-duration $(DURATION)) $(if $(WARMUP),-warm-up $(WARMUP)) $(if $(DIR),-dir $(DIR)) -limit $(MINUTES)m compare)
@@ -194,5 +206,5 @@ bench-growth: ## how figures grow with partitions, data and groups, beside Apach
 bench-groups: ## rebalances, commits, fail-over of groups beside Apache Kafka's, ROUNDS times (needs Java and Maven)
 	bash bench/peer.sh $(ROUNDS)
 
-mutants: ## planted bugs, each of which a test must catch; ONLY=id,id plants those, SAMPLE=1 a few, LIST=1 none but prints them
-	$(GO) run ./test/mutants/run $(if $(ONLY),-only $(ONLY)) $(if $(SAMPLE),-sample) $(if $(LIST),-list)
+console-budget: ## measure the pages of the console with TOPICS topics and a partition of 1 GB
+	CHRONIK_CONSOLE_TOPICS=$(TOPICS) $(GO) test ./test/console -run TestBudget -count=1 -v -timeout 60m
