@@ -20,7 +20,7 @@ const restoreNewest = "newest"
 
 // Remote holds the settings of the bucket.
 type Remote struct {
-	// URL names the cluster's bucket (package bucket). If empty, there is none.
+	// URL names the cluster's bucket (package objstore). If empty, there is none.
 	URL string
 	// Restore names the backup with which a new cluster begins. It may be empty.
 	Restore string

@@ -2,7 +2,7 @@
 // groups that it should.
 //
 // On the leader of the metadata it collects the nodes' reports, and has the controller start the
-// moves that package balance plans. On every node it gives leaderships away: to the preferred
+// moves that package placement plans. On every node it gives leaderships away: to the preferred
 // leaders from time to time, and all of them when the node stops or is unfit.
 package balancer
 

@@ -41,7 +41,7 @@ const tellInterval = time.Minute
 // Leads says whether this node decides about the cluster.
 func (c *Controller) Leads() bool { return c.status().Ready }
 
-// Balance starts the next moves that package balance plans, if this node leads, and says whether
+// Balance starts the next moves that package placement plans, if this node leads, and says whether
 // some are under way. It is to be called every few seconds, by the goroutine that calls Grow, and
 // sooner while there are moves.
 func (c *Controller) Balance(ctx context.Context, use Usage) (more bool, err error) {
@@ -188,7 +188,7 @@ func (c *Controller) configLayers(img *metadata.Image) config.Layers {
 // Drains says whether a node with these configs is to lead and hold nothing.
 func Drains(configs map[string]string) bool { return strings.EqualFold(configs[config.Drain], "true") }
 
-// BalanceState describes the cluster to package balance.
+// BalanceState describes the cluster to package placement.
 func BalanceState(img *metadata.Image, live []int32, use Usage) placement.State {
 	s := placement.State{Partitions: make([]placement.Partition, 0, img.Groups.Len())}
 	avoided := img.Avoided()

@@ -253,7 +253,7 @@ func (o *Overview) missing(t *kmsg.MetadataResponseTopic, p *kmsg.MetadataRespon
 	return out
 }
 
-// BalanceState describes the cluster to package balance, as the controller does. Traffic and the
+// BalanceState describes the cluster to package placement, as the controller does. Traffic and the
 // memory of nodes are not known here.
 func (o *Overview) BalanceState() placement.State {
 	var s placement.State
