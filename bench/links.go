@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/test/harness"
@@ -71,7 +72,7 @@ func (l *linked) order(ctx context.Context, verb, topic string) error {
 	if verb == "create" {
 		l.created = append(l.created, topic)
 	}
-	_, err := l.admin.ExecuteLinkCommand(ctx, metadata.LinkCommand{Verb: verb, Name: "bench", Execute: true, All: true, Settings: metadata.LinkSettings{Topics: topic, Groups: ".*"}})
+	_, err := l.admin.ExecuteLinkCommand(ctx, adminapi.LinkCommand{Verb: verb, Name: "bench", Execute: true, All: true, Settings: metadata.LinkSettings{Topics: topic, Groups: ".*"}})
 	return err
 }
 

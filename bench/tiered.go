@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
@@ -172,7 +173,7 @@ func (t *tiers) restore(ctx context.Context) error {
 	}
 	began := time.Now()
 	if err == nil {
-		err = t.about.Execute(ctx, objformat.Command{Create: "bench"})
+		err = t.about.Execute(ctx, adminapi.BucketCommand{Create: "bench"})
 	}
 	if err == nil {
 		err = t.awaitBucket(ctx, "the backup", func(st *client.Bucket) bool { return len(st.Backups) > 0 && st.Backups[0].State == objformat.Done })

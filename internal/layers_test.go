@@ -67,10 +67,11 @@ var folders = []folder{
 	{"cluster", map[string][]string{
 		"metadata":                nil,
 		"metadata/metadatatest":   {"metadata"},
+		"adminapi":                {"metadata"},
 		"gossip":                  {"metadata"},
 		"placement":               nil,
 		"controller/controllerpb": nil,
-		"controller":              {"controller/controllerpb", "gossip", "metadata", "placement"},
+		"controller":              {"adminapi", "controller/controllerpb", "gossip", "metadata", "placement"},
 		"controller/bootstrap":    {"controller", "metadata"},
 		"balancer":                {"controller", "gossip", "metadata"},
 	}},

@@ -13,6 +13,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/throttle"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/broker"
 	"github.com/chronik-go/chronik/internal/partition"
@@ -184,25 +185,25 @@ func (c *Core) registerBucket(reg prometheus.Registerer) {
 	if t != nil {
 		client = t.clients[0]
 	}
-	var last remembered[objformat.Status]
-	gauge := func(name, help string, of func(objformat.Status) int64) {
+	var last remembered[adminapi.BucketStatus]
+	gauge := func(name, help string, of func(adminapi.BucketStatus) int64) {
 		metrics{reg: reg}.gauge(name, help, func() float64 {
-			return float64(of(last.get(c.env.Clock, time.Second, func() (st objformat.Status) {
+			return float64(of(last.get(c.env.Clock, time.Second, func() (st adminapi.BucketStatus) {
 				if t != nil {
-					st = objformat.Status{Usage: t.backups.Report(objformat.Query{}).Usage, Backups: t.tier.BucketState().Backups, Interval: c.configs.number(config.BackupInterval)}
+					st = adminapi.BucketStatus{BucketUsage: t.backups.Report(adminapi.BucketQuery{}).BucketUsage, Backups: t.tier.BucketState().Backups, Interval: c.configs.number(config.BackupInterval)}
 				}
 				return st
 			})))
 		})
 	}
-	gauge("remote_bytes", "Bytes of records that the partitions led here have in the bucket.", func(s objformat.Status) int64 { return s.InBucket })
-	gauge("remote_only_local_bytes", "Bytes of records of the partitions led here that the bucket lacks.", func(s objformat.Status) int64 { return s.OnlyLocal })
-	gauge("remote_waiting_bytes", "Bytes of records of the tiered partitions led here that wait for their upload.", func(s objformat.Status) int64 { return s.Waiting })
-	gauge("remote_overdue_seconds", "For how long a partition led here has been behind with its uploads, at most.", func(s objformat.Status) int64 { return s.Overdue })
-	gauge("remote_restoring_partitions", "Partitions led here that are being restored, and serve no clients yet.", func(s objformat.Status) int64 { return int64(s.Restoring) })
-	gauge("remote_failing", "1 while work of this node in the bucket fails; otherwise 0.", func(s objformat.Status) int64 { return int64(min(len(s.Problems), 1)) })
-	gauge("backup_interval_seconds", "The value of backup.interval.ms, in seconds.", func(s objformat.Status) int64 { return s.Interval / 1000 })
-	gauge("backup_age_seconds", "Time since the last complete backup began, or -1 if none is known.", func(s objformat.Status) int64 {
+	gauge("remote_bytes", "Bytes of records that the partitions led here have in the bucket.", func(s adminapi.BucketStatus) int64 { return s.InBucket })
+	gauge("remote_only_local_bytes", "Bytes of records of the partitions led here that the bucket lacks.", func(s adminapi.BucketStatus) int64 { return s.OnlyLocal })
+	gauge("remote_waiting_bytes", "Bytes of records of the tiered partitions led here that wait for their upload.", func(s adminapi.BucketStatus) int64 { return s.Waiting })
+	gauge("remote_overdue_seconds", "For how long a partition led here has been behind with its uploads, at most.", func(s adminapi.BucketStatus) int64 { return s.Overdue })
+	gauge("remote_restoring_partitions", "Partitions led here that are being restored, and serve no clients yet.", func(s adminapi.BucketStatus) int64 { return int64(s.Restoring) })
+	gauge("remote_failing", "1 while work of this node in the bucket fails; otherwise 0.", func(s adminapi.BucketStatus) int64 { return int64(min(len(s.Problems), 1)) })
+	gauge("backup_interval_seconds", "The value of backup.interval.ms, in seconds.", func(s adminapi.BucketStatus) int64 { return s.Interval / 1000 })
+	gauge("backup_age_seconds", "Time since the last complete backup began, or -1 if none is known.", func(s adminapi.BucketStatus) int64 {
 		if b, ok := objformat.LastDone(s.Backups); ok {
 			return int64(max(c.env.Clock.Now().Sub(b.Began), 0) / time.Second)
 		}

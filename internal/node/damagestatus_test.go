@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	uiclient "github.com/chronik-go/chronik/internal/ui/client"
 )
@@ -52,7 +52,7 @@ func TestTheStatusNamesDamagedRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	req := kmsg.NewPtrDescribeLogDirsRequest()
-	req.UnknownTags.Set(metadata.DamagedTag, nil)
+	req.UnknownTags.Set(adminapi.DamagedTag, nil)
 	asked, err := req.RequestWith(testContext(t), c.Broker(1))
 	if err != nil {
 		t.Fatal(err)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/gossip"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
@@ -114,25 +115,25 @@ func (n *Node) logPartitions(state string, h *gossip.Health) {
 }
 
 // troubleOf implements broker.Config.Trouble.
-func (c *Core) troubleOf(p *metadata.Partition) (metadata.Cause, string) {
+func (c *Core) troubleOf(p *metadata.Partition) (adminapi.Cause, string) {
 	if cause, detail := c.replicaTrouble(p); cause != "" || !p.Recovery.Pending() || !c.controller.Leads() {
 		return cause, detail
 	}
-	return metadata.Recovering, c.Recovery.Waits()
+	return adminapi.Recovering, c.Recovery.Waits()
 }
 
-func (c *Core) replicaTrouble(p *metadata.Partition) (metadata.Cause, string) {
+func (c *Core) replicaTrouble(p *metadata.Partition) (adminapi.Cause, string) {
 	switch r, open := c.raft.Group(p.Group); {
 	case !open:
 		return c.reconciler.WhyClosed(p)
 	case r.Fenced():
-		return metadata.Fenced, ""
+		return adminapi.Fenced, ""
 	case slices.ContainsFunc(p.All(), func(old metadata.Replica) bool { return old.Node == c.cfg.ID() && p.Lost(old.ID) }):
-		return metadata.Refilled, ""
+		return adminapi.Refilled, ""
 	case r.NeedsAllVotes():
-		return metadata.NeedsAllVotes, ""
+		return adminapi.NeedsAllVotes, ""
 	case int(p.Wanted) > len(p.Replicas) && !p.Recovery.Pending():
-		return metadata.Regrowing, ""
+		return adminapi.Regrowing, ""
 	}
 	return "", ""
 }

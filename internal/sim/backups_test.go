@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 	nodepkg "github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
@@ -16,7 +17,7 @@ import (
 func TestAnHeirDoesNotCompleteTheBackupOfALostCluster(t *testing.T) {
 	s := newTiered(t, 1, []int32{1})
 	s.write(5)
-	s.must(s.execute(objformat.Command{Create: "monday"}))
+	s.must(s.execute(adminapi.BucketCommand{Create: "monday"}))
 	s.says("State:done")
 	s.write(5)
 	s.must(objformat.Put(t.Context(), s.store, objformat.Backup{Name: "tuesday", Began: s.w.Clock.Now()}.Key(objformat.Begun), nil))
@@ -54,10 +55,10 @@ func TestADeletedTopicIsNotHiddenByALaterOneOfItsName(t *testing.T) {
 	remove()
 	s.must(s.Topic("t", 1, 1, ""))
 	remove()
-	if err := s.execute(objformat.Command{Restore: "t"}); !strings.Contains(fmt.Sprint(err), id) {
+	if err := s.execute(adminapi.BucketCommand{Restore: "t"}); !strings.Contains(fmt.Sprint(err), id) {
 		t.Fatalf("a name of two topics: %v", err)
 	}
-	s.must(s.execute(objformat.Command{Restore: id, As: "t"}))
+	s.must(s.execute(adminapi.BucketCommand{Restore: id, As: "t"}))
 	s.must(s.Run(3 * time.Second))
 	s.readsFrom(0)
 }
@@ -76,7 +77,7 @@ func TestARestoreThatCannotGiveWhatWasAskedForIsRefused(t *testing.T) {
 	s := newTiered(t, 1, []int32{1})
 	s.must(s.Topic("plain", 1, 1, ""))
 	s.upload(5)
-	for want, o := range map[string]objformat.Command{
+	for want, o := range map[string]adminapi.BucketCommand{
 		"has no records":         {Restore: "plain"},
 		"can't become compacted": {Restore: "t", Configs: map[string]string{"cleanup.policy": "compact"}},
 		"stays tiered":           {Restore: "t", Configs: map[string]string{config.RemoteEnable: "false"}},

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
@@ -28,7 +29,7 @@ func (s tiered) trim(before int64) {
 // backUp makes the cluster's first backup.
 func (s tiered) backUp(name string) {
 	s.t.Helper()
-	s.must(s.execute(objformat.Command{Create: name}))
+	s.must(s.execute(adminapi.BucketCommand{Create: name}))
 	s.says("State:done")
 }
 
@@ -97,7 +98,7 @@ func TestALostPageIsWrittenAgain(t *testing.T) {
 	s.upload(80)
 	pages := s.keys(objformat.Pages)
 	s.lose(pages[len(pages)-1])
-	s.must(s.execute(objformat.Command{Create: "b"}))
+	s.must(s.execute(adminapi.BucketCommand{Create: "b"}))
 	s.says("State:done")
 	s.must(s.set("local.retention.bytes", "0"))
 	s.must(s.Run(5 * time.Second))
@@ -128,7 +129,7 @@ func TestARestoreServesTheRecordsAroundAMissingObject(t *testing.T) {
 	key := s.keys(objformat.Records)[1]
 	data := s.store.Objects[key]
 	o := s.loseSecondObject()
-	s.must(s.execute(objformat.Command{Restore: "t", From: "b"}))
+	s.must(s.execute(adminapi.BucketCommand{Restore: "t", From: "b"}))
 	s.must(s.Run(3 * time.Second))
 	s.says(fmt.Sprintf("--before %d ", o.To))
 	first, _ := s.fetch(0)
@@ -141,7 +142,7 @@ func TestARestoreServesTheRecordsAroundAMissingObject(t *testing.T) {
 	s.must(s.Run(10 * time.Second))
 	s.says("restore it again")
 	s.ask(&kmsg.DeleteTopicsRequest{TimeoutMillis: 1000, TopicNames: []string{"t"}}, 4)
-	s.must(s.execute(objformat.Command{Restore: "t", From: "b"}))
+	s.must(s.execute(adminapi.BucketCommand{Restore: "t", From: "b"}))
 	s.must(s.Run(3 * time.Second))
 	s.readsFrom(0)
 }
@@ -157,6 +158,6 @@ func TestABackupKeepsItsObjectsWithoutItsPin(t *testing.T) {
 	if s.must(s.Run(10 * time.Second)); !slices.Equal(had, s.keys(objformat.Records)) {
 		t.Errorf("the bucket had %v, and has %v", had, s.keys(objformat.Records))
 	}
-	s.must(s.execute(objformat.Command{Delete: "b"}))
+	s.must(s.execute(adminapi.BucketCommand{Delete: "b"}))
 	s.empties(objformat.Records)
 }

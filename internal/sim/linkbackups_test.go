@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/partition"
@@ -37,14 +38,14 @@ func TestABackupDoesNotWaitForATransactionOfALostSource(t *testing.T) {
 
 // restoreCopy backs the topic "t" up, and restores it as "u".
 func (l *linked) restoreCopy() {
-	l.until(func() error { return l.Execute(objformat.Command{Create: "b"}) })
+	l.until(func() error { return l.Execute(adminapi.BucketCommand{Create: "b"}) })
 	l.until(func() error {
 		if all, _, _ := objformat.ListBackups(context.Background(), l.w.Config.Store); len(all) != 1 || all[0].State != objformat.Done {
 			return fmt.Errorf("the backups are %+v", all)
 		}
 		return nil
 	})
-	l.until(func() error { return l.Execute(objformat.Command{Restore: "t", From: "b", As: "u"}) })
+	l.until(func() error { return l.Execute(adminapi.BucketCommand{Restore: "t", From: "b", As: "u"}) })
 }
 
 func TestARestoredTieredMirrorHidesItsFillers(t *testing.T) {

@@ -3,7 +3,6 @@ package sim
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -17,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	nodepkg "github.com/chronik-go/chronik/internal/node"
@@ -127,21 +127,20 @@ func askAny[R kmsg.Response](l *linked, req kmsg.Request, take func(R) error) {
 }
 
 func linksTag(v any) (tags kmsg.Tags) {
-	text, _ := json.Marshal(v)
-	tags.Set(metadata.LinksTag, text)
+	adminapi.Put(&tags, adminapi.LinksTag, v)
 	return tags
 }
 
-func fromLinksTag[T any](tags *kmsg.Tags) (v T) {
-	tags.Each(func(_ uint32, text []byte) { _ = json.Unmarshal(text, &v) })
+func fromLinksTag[T any](tags *kmsg.Tags) T {
+	v, _ := adminapi.Get[T](tags, adminapi.LinksTag)
 	return v
 }
 
 // execute repeats a command until it is executed or, if a refusal is given, refused with that text.
-func (l *linked) execute(o metadata.LinkCommand, refusal string) (r metadata.LinkResult) {
+func (l *linked) execute(o adminapi.LinkCommand, refusal string) (r adminapi.LinkResult) {
 	o.Name, o.Execute = "old", o.Verb != "verify"
 	askAny(l, &kmsg.IncrementalAlterConfigsRequest{Version: 1, UnknownTags: linksTag(o)}, func(resp *kmsg.IncrementalAlterConfigsResponse) error {
-		if r = fromLinksTag[metadata.LinkResult](&resp.UnknownTags); (r.Error == "") != (refusal == "") || !strings.Contains(r.Error, refusal) {
+		if r = fromLinksTag[adminapi.LinkResult](&resp.UnknownTags); (r.Error == "") != (refusal == "") || !strings.Contains(r.Error, refusal) {
 			return fmt.Errorf("%s is answered with %q, and not with %q", o.Verb, r.Error, refusal)
 		}
 		return nil
@@ -150,13 +149,13 @@ func (l *linked) execute(o metadata.LinkCommand, refusal string) (r metadata.Lin
 }
 
 func (l *linked) create() {
-	l.execute(metadata.LinkCommand{Verb: "create", Settings: metadata.LinkSettings{Topics: ".*", Groups: ".*", ACLs: true}}, "")
+	l.execute(adminapi.LinkCommand{Verb: "create", Settings: metadata.LinkSettings{Topics: ".*", Groups: ".*", ACLs: true}}, "")
 }
 
 // awaitStatus waits until the link's status has a text.
 func (l *linked) awaitStatus(text string) {
-	askAny(l, &kmsg.DescribeClusterRequest{UnknownTags: linksTag(metadata.LinkQuery{})}, func(resp *kmsg.DescribeClusterResponse) error {
-		if st := fmt.Sprintf("%+v", fromLinksTag[[]metadata.LinkStatus](&resp.UnknownTags)); !strings.Contains(st, text) {
+	askAny(l, &kmsg.DescribeClusterRequest{UnknownTags: linksTag(adminapi.LinkQuery{})}, func(resp *kmsg.DescribeClusterResponse) error {
+		if st := fmt.Sprintf("%+v", fromLinksTag[[]adminapi.LinkStatus](&resp.UnknownTags)); !strings.Contains(st, text) {
 			return fmt.Errorf("the status lacks %q: %s", text, st)
 		}
 		return nil
@@ -180,7 +179,7 @@ func (l *linked) promote(name string, force bool, skip int64) (m *metadata.Mirro
 		if m = l.topic(name).Mirror; m.Stage == metadata.Promoted {
 			return nil
 		} else if m.Stage == metadata.Copying {
-			l.execute(metadata.LinkCommand{Verb: "promote", Topics: []string{name}, Force: force, Skip: skip}, "")
+			l.execute(adminapi.LinkCommand{Verb: "promote", Topics: []string{name}, Force: force, Skip: skip}, "")
 		}
 		return fmt.Errorf("%s is not promoted: %+v", name, m)
 	})

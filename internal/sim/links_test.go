@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/sim/engine"
 	"github.com/chronik-go/chronik/internal/sim/source"
@@ -108,21 +109,21 @@ func TestAMirrorFailsIfCompactionMayHaveOvertakenIt(t *testing.T) {
 		}
 		compact() // Being idle is no lag.
 		l.replicas(3, "t", 0, p.End)
-		l.execute(metadata.LinkCommand{Verb: "pause"}, "")
+		l.execute(adminapi.LinkCommand{Verb: "pause"}, "")
 		compact()
-		l.execute(metadata.LinkCommand{Verb: "resume"}, "")
+		l.execute(adminapi.LinkCommand{Verb: "resume"}, "")
 		l.awaitStatus("lagged by more than delete.retention.ms")
 	})
 }
 
 func TestAPromotionWaitsForTheLastRecordsAndOffsets(t *testing.T) {
 	mirrored(t, "delete", func(l *linked, p *source.Partition) {
-		l.execute(metadata.LinkCommand{Verb: "create", Settings: metadata.LinkSettings{Topics: "t", Rate: 10_000}}, "")
+		l.execute(adminapi.LinkCommand{Verb: "create", Settings: metadata.LinkSettings{Topics: "t", Rate: 10_000}}, "")
 		writeBatches(p, 80)
 		l.require(l.promote("t", false, 0).Ends[0] == p.End, "records are lost")
 	})
 	mirrored(t, "delete", func(l *linked, p *source.Partition) {
-		l.execute(metadata.LinkCommand{Verb: "create", Settings: metadata.LinkSettings{Topics: "t", Groups: "shop", Rate: 10_000}}, "")
+		l.execute(adminapi.LinkCommand{Verb: "create", Settings: metadata.LinkSettings{Topics: "t", Groups: "shop", Rate: 10_000}}, "")
 		writeBatches(p, 60)
 		l.source.Commit("shop", "t", 0, p.End)
 		l.source.Commit("other", "t", 0, 1)
@@ -134,9 +135,9 @@ func TestAPromotionWaitsForTheLastRecordsAndOffsets(t *testing.T) {
 
 func TestAPromotionNamesAProducerThatGoesOn(t *testing.T) {
 	mirrored(t, "delete", func(l *linked, p *source.Partition) {
-		l.execute(metadata.LinkCommand{Verb: "delete"}, "still has the mirrors [t]")
-		l.execute(metadata.LinkCommand{Verb: "promote", Topics: []string{"x"}}, "is no mirror")
-		l.execute(metadata.LinkCommand{Verb: "promote", All: true}, "")
+		l.execute(adminapi.LinkCommand{Verb: "delete"}, "still has the mirrors [t]")
+		l.execute(adminapi.LinkCommand{Verb: "promote", Topics: []string{"x"}}, "is no mirror")
+		l.execute(adminapi.LinkCommand{Verb: "promote", All: true}, "")
 		for range 20 {
 			writeBatches(p, 1)
 			l.Sleep(linkLimits.Tick / 2)
@@ -144,14 +145,14 @@ func TestAPromotionNamesAProducerThatGoesOn(t *testing.T) {
 		l.awaitStatus("a producer goes on writing to the source")
 		l.produce("t", 0, kerr.PolicyViolation.Code)
 		p.Write(1)
-		l.execute(metadata.LinkCommand{Verb: "promote", All: true}, "")
+		l.execute(adminapi.LinkCommand{Verb: "promote", All: true}, "")
 		l.produce("t", 0, kerr.NotEnoughReplicas.Code)
 		l.awaitStatus("given up: a transaction is open")
 		p.Finish(1, true)
 		l.promote("t", false, 0)
 		p.Finish(2, true)
 		l.awaitStatus("the source has 1 offsets beyond the promotion")
-		l.execute(metadata.LinkCommand{Verb: "delete"}, "")
+		l.execute(adminapi.LinkCommand{Verb: "delete"}, "")
 		l.require(l.produce("t", 0, 0) == p.End-1, "the topic goes on elsewhere")
 	})
 }
@@ -179,7 +180,7 @@ func TestAMirrorAndItsOffsetsExpireOnlyAfterThePromotion(t *testing.T) {
 
 func TestALinkKeepsToItsRate(t *testing.T) {
 	mirrored(t, "delete", func(l *linked, p *source.Partition) {
-		l.execute(metadata.LinkCommand{Verb: "create", Settings: metadata.LinkSettings{Topics: "t", Rate: 10_000}}, "")
+		l.execute(adminapi.LinkCommand{Verb: "create", Settings: metadata.LinkSettings{Topics: "t", Rate: 10_000}}, "")
 		writeBatches(p, 200)
 		began, due := l.w.Clock.Now(), time.Duration(len(slices.Concat(p.Batches[10:]...)))*time.Second/10_000
 		l.replicas(1, "t", 0, p.End)
@@ -193,11 +194,11 @@ func TestVerifyFindsADifferentRecord(t *testing.T) {
 		p.Write(1)
 		p.Finish(1, false)
 		l.replicas(3, "t", 0, p.End)
-		verify := func() metadata.Compared {
-			return l.execute(metadata.LinkCommand{Verb: "verify", Topics: []string{"t"}}, "").Compared
+		verify := func() adminapi.Compared {
+			return l.execute(adminapi.LinkCommand{Verb: "verify", Topics: []string{"t"}}, "").Compared
 		}
 		c := verify()
-		l.require(c == metadata.Compared{Next: p.End, End: p.End, Equal: int64(len(p.History))}, "%+v", c)
+		l.require(c == adminapi.Compared{Next: p.End, End: p.End, Equal: int64(len(p.History))}, "%+v", c)
 		p.History[len(p.History)-1].In.Producer = 9
 		l.require(strings.Contains(verify().Difference, "aborted on one side"), "another outcome is not found")
 		p.Batches = slices.Delete(p.Batches, 5, 6)

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	nodepkg "github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/partition"
@@ -65,13 +66,13 @@ func TestAMirrorStopsAtASourceThatWasRestoredWithTheSameEpoch(t *testing.T) {
 					end := p.End
 					l.replicas(3, "t", 0, end)
 					if l.source.Down = away == "down"; !l.source.Down {
-						l.execute(metadata.LinkCommand{Verb: "pause"}, "")
+						l.execute(adminapi.LinkCommand{Verb: "pause"}, "")
 					}
 					l.Sleep(time.Second)
 					p.Batches, p.End, l.source.Down = p.Batches[:10], end-1, false
 					write(p, "new")
 					writeBatches(p, 3)
-					l.execute(metadata.LinkCommand{Verb: "resume"}, "")
+					l.execute(adminapi.LinkCommand{Verb: "resume"}, "")
 					l.awaitStatus("restored from a copy")
 					l.require(l.replicas(1, "t", 0, end)[0].HighWatermark() == end, "the mirror has gone on")
 				})
@@ -120,11 +121,11 @@ func TestSkippedOffsetsAreNoCompactionToAnAdoptedTopic(t *testing.T) {
 			if req.Key() != kmsg.DescribeCluster.Int16() {
 				return nil, nil
 			}
-			return &kmsg.DescribeClusterResponse{UnknownTags: linksTag([]metadata.LinkStatus{{Mirrors: []metadata.MirrorStatus{{Name: "t", Mirror: theirs}}}})}, nil
+			return &kmsg.DescribeClusterResponse{UnknownTags: linksTag([]adminapi.LinkStatus{{Mirrors: []adminapi.MirrorStatus{{Name: "t", Mirror: theirs}}}})}, nil
 		}
 		p.End += theirs.Skip
 		writeBatches(p, 3)
-		l.execute(metadata.LinkCommand{Verb: "adopt", Topics: []string{"t"}}, "")
+		l.execute(adminapi.LinkCommand{Verb: "adopt", Topics: []string{"t"}}, "")
 		l.compare(l.replicas(3, "t", 0, p.End)[0], p, p.End)
 		l.promote("t", false, 0)
 		l.require(l.produce("t", 0, 0) == p.End, "a planned promotion skips offsets")
@@ -154,12 +155,12 @@ func TestTheFillersOfOneAnswerAreBounded(t *testing.T) {
 
 func TestVerifyAsksTheSourceWhatIsMissing(t *testing.T) {
 	mirrored(t, "delete", func(l *linked, p *source.Partition) {
-		l.execute(metadata.LinkCommand{Verb: "pause"}, "")
+		l.execute(adminapi.LinkCommand{Verb: "pause"}, "")
 		l.Sleep(time.Second)
 		end := p.End
 		writeBatches(p, 3)
 		l.source.Grow("t", 0)
-		c := l.execute(metadata.LinkCommand{Verb: "verify", Topics: []string{"t"}}, "").Compared
+		c := l.execute(adminapi.LinkCommand{Verb: "verify", Topics: []string{"t"}}, "").Compared
 		l.require(c.Lag == p.End-end && strings.Contains(c.Difference, "has 2 partitions"), "%+v", c)
 	})
 }
@@ -189,11 +190,11 @@ func TestALateRefusalDoesNotHoldAnIdleMirrorUp(t *testing.T) {
 	mirrored(t, "delete", func(l *linked, p *source.Partition) {
 		see = lateFetches
 		l.Sleep(linkLimits.Tick)
-		l.execute(metadata.LinkCommand{Verb: "pause"}, "")
+		l.execute(adminapi.LinkCommand{Verb: "pause"}, "")
 		l.Sleep(linkLimits.Tick)
 		see = nil
 		p.Elect()
-		l.execute(metadata.LinkCommand{Verb: "resume"}, "")
+		l.execute(adminapi.LinkCommand{Verb: "resume"}, "")
 		l.Sleep(3 * time.Second)
 		l.promote("t", false, 0)
 	}, see.install)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
@@ -36,13 +37,13 @@ func (m lostDisks) empty(node int32) *vfs.Mem {
 func (m lostDisks) waits(node int32, why string) {
 	m.t.Helper()
 	m.must(m.Run(15 * time.Second))
-	var claims []metadata.Claim
+	var claims []adminapi.Claim
 	for _, n := range m.w.Members {
 		if n.Up() && n.Process.Core != nil {
 			claims = append(claims, n.Process.Core.Controller().Directories.Claims()...)
 		}
 	}
-	known := slices.ContainsFunc(claims, func(c metadata.Claim) bool { return c.Node == node && strings.Contains(c.Why, why) })
+	known := slices.ContainsFunc(claims, func(c adminapi.Claim) bool { return c.Node == node && strings.Contains(c.Why, why) })
 	if retired := m.w.LatestImage().Retired; !known || len(retired) > 0 || m.w.Nodes[node-1].Process.Core != nil {
 		m.t.Fatalf("node %d does not wait for %q: claims %v, retired %v", node, why, claims, retired)
 	}

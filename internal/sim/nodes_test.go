@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/sim/clients"
 	"github.com/chronik-go/chronik/internal/sim/engine"
@@ -173,7 +174,7 @@ func TestWhatMayStillBeDoneIsSaid(t *testing.T) {
 	describe := kmsg.NewPtrDescribeQuorumRequest()
 	describe.SetVersion(2)
 	describe.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: metadata.MetadataTopic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
-	describe.UnknownTags.Set(metadata.UndecidedTag, nil)
+	describe.UnknownTags.Set(adminapi.UndecidedTag, nil)
 	field := ""
 	message, err := s.client(func(c *clients.Client) string {
 		k := c.Dial(1)

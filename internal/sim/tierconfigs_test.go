@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
 func TestEachBackupHasWhatItsTopicHadThroughChangesOfConfigs(t *testing.T) {
@@ -39,14 +39,14 @@ func TestEachBackupHasWhatItsTopicHadThroughChangesOfConfigs(t *testing.T) {
 			_, err := s.Put(1, "t", "filler="+strings.Repeat("x", 400))
 			s.must(cmp.Or(err, s.Run(3*time.Second)))
 		}
-		s.must(cmp.Or(s.execute(objformat.Command{Create: fmt.Sprint("b", i)}), s.Run(3*time.Second)))
+		s.must(cmp.Or(s.execute(adminapi.BucketCommand{Create: fmt.Sprint("b", i)}), s.Run(3*time.Second)))
 		got, err := read("t")
 		s.must(err)
 		had = append(had, got)
 	}
 	for i, want := range had {
 		name := fmt.Sprint("b", i)
-		s.must(cmp.Or(s.execute(objformat.Command{Restore: "t", From: name, As: name}), s.Run(3*time.Second)))
+		s.must(cmp.Or(s.execute(adminapi.BucketCommand{Restore: "t", From: name, As: name}), s.Run(3*time.Second)))
 		if got, err := read(name); got != want || !strings.Contains(got, fmt.Sprint("kept", i)) {
 			t.Errorf("%s has %s, want %s (%v)", name, got, want, err)
 		}

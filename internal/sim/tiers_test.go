@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
@@ -173,9 +174,9 @@ func (s tiered) alter(kind kmsg.ConfigResourceType, pairs ...string) error {
 
 func (s tiered) set(pairs ...string) error { return s.alter(kmsg.ConfigResourceTypeTopic, pairs...) }
 
-func (s tiered) status() (st objformat.Status) {
+func (s tiered) status() (st adminapi.BucketStatus) {
 	req := kmsg.NewPtrDescribeClusterRequest()
-	req.UnknownTags.Set(objformat.Tag, nil)
+	req.UnknownTags.Set(adminapi.BucketTag, nil)
 	s.ask(req, 1).(*kmsg.DescribeClusterResponse).UnknownTags.Each(func(_ uint32, text []byte) { s.must(json.Unmarshal(text, &st)) })
 	return st
 }
@@ -190,7 +191,7 @@ func (s tiered) says(text string) {
 	s.t.Fatalf("the status lacks %q: %+v", text, s.status())
 }
 
-func (s tiered) execute(o objformat.Command) (err error) {
+func (s tiered) execute(o adminapi.BucketCommand) (err error) {
 	s.asClient(func(c *clients.Client) { err = c.Execute(o) })
 	return err
 }
@@ -273,11 +274,11 @@ func TestObjectsThatAreDeletedByHand(t *testing.T) {
 	}
 	s.readsFrom(lost.To)
 	s.says(fmt.Sprintf("chronik topic trim t --partition 0 --before %d ", lost.To))
-	s.must(s.execute(objformat.Command{Create: "b"}))
+	s.must(s.execute(adminapi.BucketCommand{Create: "b"}))
 	s.says("State:failed")
 	s.trim(lost.To)
 	s.says("Problems:[]")
-	s.must(s.execute(objformat.Command{Create: "b"}))
+	s.must(s.execute(adminapi.BucketCommand{Create: "b"}))
 	s.says("State:done")
 }
 
@@ -302,7 +303,7 @@ func TestABackupOutlivesRetentionAndItsTopic(t *testing.T) {
 	s := newTiered(t, 1, []int32{1}, "local.retention.bytes", "0")
 	s.must(s.Topic("other", 1, 1, ""))
 	s.upload(40)
-	s.must(s.execute(objformat.Command{Create: "b"}))
+	s.must(s.execute(adminapi.BucketCommand{Create: "b"}))
 	s.says("State:done")
 	s.must(s.set("retention.ms", "1"))
 	s.says("InBucket:0")
@@ -310,18 +311,18 @@ func TestABackupOutlivesRetentionAndItsTopic(t *testing.T) {
 	remove := func() { s.ask(&kmsg.DeleteTopicsRequest{TimeoutMillis: 1000, TopicNames: []string{"t"}}, 4) }
 	remove()
 	s.must(s.Run(90 * time.Second))
-	if s.execute(objformat.Command{Restore: "t"}) == nil {
+	if s.execute(adminapi.BucketCommand{Restore: "t"}) == nil {
 		t.Fatal("a topic is restored after its time")
 	}
 	for _, from := range []string{"b", ""} {
-		s.must(s.execute(objformat.Command{Restore: "t", From: from}))
+		s.must(s.execute(adminapi.BucketCommand{Restore: "t", From: from}))
 		s.must(s.Run(3 * time.Second))
 		s.upload(5)
 		s.readsFrom(0)
 		remove()
 		s.must(s.Run(3 * time.Second))
 	}
-	s.must(s.execute(objformat.Command{Delete: "b"}))
+	s.must(s.execute(adminapi.BucketCommand{Delete: "b"}))
 	for _, part := range []string{objformat.Topics, objformat.Backups, objformat.DeletedTopics} {
 		s.empties(part)
 	}
@@ -361,7 +362,7 @@ func TestUploadsKeepTheirLag(t *testing.T) {
 func TestScheduledBackupsComeAndGo(t *testing.T) {
 	s := newTiered(t, 3, []int32{1, 2, 3})
 	s.upload(5)
-	s.must(s.execute(objformat.Command{Create: "mine"}))
+	s.must(s.execute(adminapi.BucketCommand{Create: "mine"}))
 	s.must(s.alter(kmsg.ConfigResourceTypeBroker, config.BackupInterval, "10000", config.BackupKeep, "2"))
 	s.must(s.Run(45 * time.Second))
 	if all := s.status().Backups; len(all) != 3 || all[0].Name != "mine" || all[2].State != objformat.Done || s.w.Clock.Now().Sub(all[1].Began) > 20*time.Second {
@@ -423,14 +424,14 @@ func TestARestoreEndsTheTransactionsWhoseMarkersWereNotSaved(t *testing.T) {
 	}
 	begin(1)
 	begin(2)
-	s.must(s.execute(objformat.Command{Create: "b"}))
+	s.must(s.execute(adminapi.BucketCommand{Create: "b"}))
 	s.says("the transaction of producer 1 is open")
 	begin(3)
 	for _, e := range []partition.Ending{{ProducerID: 1, Number: 1}, {ProducerID: 2, Number: 1, Commit: true}} {
 		do(func() { p.EndTransaction(0, e, func(_ int64, err error) { s.must(err) }) })
 	}
 	s.says("State:done")
-	s.must(s.execute(objformat.Command{Restore: "t", From: "b", As: "u"}))
+	s.must(s.execute(adminapi.BucketCommand{Restore: "t", From: "b", As: "u"}))
 	s.must(s.Run(3 * time.Second))
 	got, err := s.replica(s.w.Nodes[0], "u").Fetch(partition.FetchRequest{MaxBytes: 1 << 20, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Committed: true})
 	if err != nil || got.LastStable != 4 || len(got.Aborted) != 1 || got.Aborted[0].ProducerID != 1 {
@@ -454,7 +455,7 @@ func TestAClusterLeavesABucketAloneThatIsNotItsOwn(t *testing.T) {
 			s.write(10)
 			s.must(s.Run(time.Minute))
 			s.lists(partition.TimestampEarliestLocal, 0)
-			if s.execute(objformat.Command{Create: "b"}) == nil || !slices.Equal(before, s.keys("")) {
+			if s.execute(adminapi.BucketCommand{Create: "b"}) == nil || !slices.Equal(before, s.keys("")) {
 				t.Errorf("the bucket had %v, and has %v", before, s.keys(""))
 			}
 		})
@@ -516,7 +517,7 @@ func TestNoDeletedValueComesBackFromTheBucket(t *testing.T) {
 	}
 	s.must(s.set("remote.log.copy.disable", "false"))
 	put("last=1")
-	s.must(s.execute(objformat.Command{Restore: "t", From: objformat.Newest, As: "u"}))
+	s.must(s.execute(adminapi.BucketCommand{Restore: "t", From: objformat.Newest, As: "u"}))
 	s.must(s.Run(3 * time.Second))
 	if got, err := s.Read(1, "u", "filler"); got != "1:kept=1 9:last=1" || s.replica(s.w.Nodes[0], "u").Leading() <= metadata.RecoveryGap {
 		t.Errorf("%s (%v)", got, err)
@@ -526,14 +527,14 @@ func TestNoDeletedValueComesBackFromTheBucket(t *testing.T) {
 func TestTheOnlyReplicaOfARestoredPartitionCanBeGivenUp(t *testing.T) {
 	s := newTiered(t, 3, []int32{1})
 	s.upload(5)
-	s.must(s.execute(objformat.Command{Restore: "t", From: objformat.Newest, As: "u"}))
+	s.must(s.execute(adminapi.BucketCommand{Restore: "t", From: objformat.Newest, As: "u"}))
 	lost, term, err := s.Leader("u")
 	s.must(cmp.Or(err, s.Run(3*time.Second)))
 	s.Kill(lost)
 	s.w.Rules.Forgets = true
 	s.must(s.Run(3 * time.Second))
 	req := &kmsg.ElectLeadersRequest{Version: 2, ElectionType: 1, TimeoutMillis: 1000, Topics: []kmsg.ElectLeadersRequestTopic{{Topic: "u", Partitions: []int32{0}}}}
-	req.UnknownTags.Set(metadata.UncleanTag, []byte{1})
+	req.UnknownTags.Set(adminapi.UncleanTag, []byte{1})
 	s.asClient(func(c *clients.Client) { _, _ = c.Dial(lost%3+1).Ask(req, nil) })
 	s.must(s.Run(10 * time.Second))
 	node, later, _ := s.leads("u")
@@ -588,7 +589,7 @@ func TestTheBucketWaitsForOlderNodesAndKeepsThemOut(t *testing.T) {
 	}
 	s.must(s.Topic("t", 1, 3, ""))
 	s.says("older release")
-	if err := s.set(config.RemoteEnable, "true"); err != kerr.UnsupportedVersion || s.execute(objformat.Command{Create: "b"}) == nil || len(s.keys("")) > 0 {
+	if err := s.set(config.RemoteEnable, "true"); err != kerr.UnsupportedVersion || s.execute(adminapi.BucketCommand{Create: "b"}) == nil || len(s.keys("")) > 0 {
 		t.Errorf("beside older nodes: %v, and the bucket has %v", err, s.keys(""))
 	}
 	version++

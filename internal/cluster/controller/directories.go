@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/raft/transport"
@@ -42,7 +43,7 @@ type Directories struct {
 }
 
 type claim struct {
-	metadata.Claim
+	adminapi.Claim
 	node *metadata.Node // as it registers
 	old  uuid.UUID
 	at   time.Time
@@ -56,7 +57,7 @@ type clearance struct {
 
 // Claims lists the nodes that wait, by id. The leader knows them. While there is none, the nodes
 // that were asked do.
-func (ds *Directories) Claims() (out []metadata.Claim) {
+func (ds *Directories) Claims() (out []adminapi.Claim) {
 	all := ds.current()
 	for _, id := range slices.Sorted(maps.Keys(all)) {
 		out = append(out, all[id].Claim)
@@ -106,7 +107,7 @@ func claimant(img *metadata.Image, a *controllerpb.Ask) *metadata.Node {
 func (ds *Directories) wait(img *metadata.Image, n *metadata.Node, why string, needed int) *Error {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
-	ds.claims[n.ID] = claim{metadata.Claim{Node: n.ID, Why: why, Needed: needed}, n, img.Nodes[n.ID].Dir, ds.c.cfg.Clock.Now()}
+	ds.claims[n.ID] = claim{adminapi.Claim{Node: n.ID, Why: why, Needed: needed}, n, img.Nodes[n.ID].Dir, ds.c.cfg.Clock.Now()}
 	return refuse(ErrNodeInUse, "the old data directory of node %d can't be retired: %s", n.ID, why)
 }
 

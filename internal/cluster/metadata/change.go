@@ -112,15 +112,6 @@ func (p *Partition) Nodes() []int32 {
 	return append(nodesIn(p.Target()), removing...)
 }
 
-// AllPartitionsTag is the number of a tagged field of ListPartitionReassignments. With it, the
-// answer has every partition that the request names, also those that are not moving. Kafka and
-// nodes of an earlier release ignore the field.
-const AllPartitionsTag = 0x63_6861
-
-// DamagedTag is the number of an empty tagged field of DescribeLogDirs. If the request has it, so
-// have the answer, and each of its partitions whose replica has known damage.
-const DamagedTag = 0x63_6864
-
 func nodesIn(rs []Replica) []int32 {
 	out := make([]int32, len(rs))
 	for i, r := range rs {

@@ -9,11 +9,6 @@ import (
 // OneAddress is the Kind of a listener in one-address mode. Its clients need no other node.
 const OneAddress = "one-address"
 
-// ListenerGapsTag is the number of a tagged field of DescribeCluster. If the request has it, the
-// answer has the cluster's ListenerGaps in it, as JSON. Kafka and nodes of an earlier release
-// ignore the field.
-const ListenerGapsTag = 0x63_686c
-
 // ListenerGap is a listener whose clients can't use all nodes.
 type ListenerGap struct {
 	Listener string `json:"listener"`

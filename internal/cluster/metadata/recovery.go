@@ -52,32 +52,3 @@ func (img *Image) Recovering(topic string, index int32) bool {
 
 // RaiseSchemaFloor raises Image.SchemaFloor.
 func (b *Builder) RaiseSchemaFloor(id int32) { b.schemaFloor, b.changed = max(b.schemaFloor, id), true }
-
-// UncleanTag is the number of a tagged field of ElectLeaders that asks for the recovery of
-// partitions without a leader. It has one byte: 0 asks for the plan, and 1 for its execution. In
-// the answer it has an UncleanAnswer as JSON. Kafka and earlier releases ignore the field.
-const UncleanTag = 0x63_6875
-
-// UncleanAnswer answers UncleanTag.
-type UncleanAnswer struct {
-	Partitions []UncleanElection `json:"partitions"`
-	// Error says why the request has failed, or what the recoveries wait for.
-	Error string `json:"error,omitempty"`
-}
-
-// UncleanElection is the plan or the result for one partition.
-type UncleanElection struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	// Node has the log with which the partition continues. Empty says that none has survived.
-	Node  int32 `json:"node"`
-	Empty bool  `json:"empty"`
-	// Lost are the nodes whose replicas can't be reached or used.
-	Lost []int32 `json:"lost"`
-	// End and Torn are as in Recovery. Until Done, End counts only the applied records.
-	End  int64 `json:"end"`
-	Torn int32 `json:"torn"`
-	Done bool  `json:"done"`
-	// Skipped says that the partition stays as it is: it is Empty, and its topic was not named.
-	Skipped bool `json:"skipped"`
-}

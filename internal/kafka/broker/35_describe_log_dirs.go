@@ -3,7 +3,6 @@ package broker
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"os"
 	"slices"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
@@ -24,7 +24,7 @@ import (
 //
 // A node describes its own directory; it has only one. Null topics mean all partitions in it.
 // Partitions that are not there are left out, and those that are named twice are listed once.
-// Chronik's own tools also ask for damage and troubles (metadata.DamagedTag, TroublesTag).
+// Chronik's own tools also ask for damage and troubles (adminapi.DamagedTag, TroublesTag).
 
 func init() {
 	serve(api{
@@ -76,16 +76,13 @@ func (b *Broker) describeLogDirs(ctx context.Context, rc *RequestContext, req *k
 	if total, free, err := b.cfg.DataDir.Space(); err == nil {
 		dir.TotalBytes, dir.UsableBytes = int64(total), int64(free)
 	}
-	img, withDamage := b.cfg.Cluster.Image(), false
-	req.UnknownTags.Each(func(tag uint32, _ []byte) {
-		withDamage = withDamage || tag == metadata.DamagedTag
-		if tag == metadata.TroublesTag && b.cfg.Trouble != nil {
-			encoded, _ := json.Marshal(troubles(b, img)) // strings and numbers never fail
-			resp.UnknownTags.Set(tag, encoded)
-		}
-	})
+	img := b.cfg.Cluster.Image()
+	if adminapi.Has(&req.UnknownTags, adminapi.TroublesTag) && b.cfg.Trouble != nil {
+		adminapi.Put(&resp.UnknownTags, adminapi.TroublesTag, troubles(b, img))
+	}
+	withDamage := adminapi.Has(&req.UnknownTags, adminapi.DamagedTag)
 	if withDamage {
-		resp.UnknownTags.Set(metadata.DamagedTag, nil)
+		resp.UnknownTags.Set(adminapi.DamagedTag, nil)
 	}
 	if req.Topics == nil {
 		for _, t := range img.Topics.All() {
@@ -138,7 +135,7 @@ func (b *Broker) addLogDirTopic(dir *kmsg.DescribeLogDirsResponseDir, t *metadat
 		// The files have committed records only, so that the offset lag is always 0.
 		part.Partition, part.Size = p.Index, local.Size()
 		if withDamage && len(local.Damage()) > 0 {
-			part.UnknownTags.Set(metadata.DamagedTag, nil)
+			part.UnknownTags.Set(adminapi.DamagedTag, nil)
 		}
 		out.Partitions = append(out.Partitions, part)
 	}
@@ -148,22 +145,22 @@ func (b *Broker) addLogDirTopic(dir *kmsg.DescribeLogDirsResponseDir, t *metadat
 }
 
 // troubles lists this node's replicas that do not work, by topic and cause.
-func troubles(b *Broker, img *metadata.Image) (all []metadata.Trouble) {
+func troubles(b *Broker, img *metadata.Image) (all []adminapi.Trouble) {
 	letters := b.shares.letters.refusals()
 	for _, name := range b.sortedTopics(img) {
 		first := len(all)
 		for _, p := range img.Topics.At(name).Partitions {
 			cause, detail := b.cfg.Trouble(p)
 			if cause == "" {
-				if cause, detail = metadata.LettersWait, letters[p.Group]; detail == "" {
+				if cause, detail = adminapi.LettersWait, letters[p.Group]; detail == "" {
 					continue
 				}
 			}
-			i := first + slices.IndexFunc(all[first:], func(t metadata.Trouble) bool { return t.Cause == cause })
+			i := first + slices.IndexFunc(all[first:], func(t adminapi.Trouble) bool { return t.Cause == cause })
 			if i < first {
-				i, all = len(all), append(all, metadata.Trouble{Cause: cause, Topic: name, Detail: detail})
+				i, all = len(all), append(all, adminapi.Trouble{Cause: cause, Topic: name, Detail: detail})
 			}
-			if all[i].Partitions = append(all[i].Partitions, p.Index); cause == metadata.Forbidden {
+			if all[i].Partitions = append(all[i].Partitions, p.Index); cause == adminapi.Forbidden {
 				all[i].User = os.Geteuid()
 			}
 		}

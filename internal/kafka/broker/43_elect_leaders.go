@@ -10,6 +10,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
@@ -22,7 +23,7 @@ import (
 // A preferred election moves the leadership to the first of a partition's replicas. This node asks
 // the current leader to hand over, and the answer comes when the new leader serves. An unclean
 // election discards replicas for good, which Kafka's tools do not expect. So it is refused unless
-// the request has metadata.UncleanTag.
+// the request has adminapi.UncleanTag.
 
 func init() {
 	serve(api{
@@ -38,8 +39,8 @@ type Elections struct {
 	// TransferLeadership begins to hand the leadership of a Raft group that is led here to a node.
 	// nil disables ElectLeaders.
 	TransferLeadership func(raftGroup uint64, node int32)
-	// ElectUnclean is recovery.Service.Elect. If it is nil, metadata.UncleanTag is ignored.
-	ElectUnclean func(ctx context.Context, named map[string][]int32, execute bool) ([]metadata.UncleanElection, error)
+	// ElectUnclean is recovery.Service.Elect. If it is nil, adminapi.UncleanTag is ignored.
+	ElectUnclean func(ctx context.Context, named map[string][]int32, execute bool) ([]adminapi.UncleanElection, error)
 }
 
 const electPreferred, electUnclean = 0, 1

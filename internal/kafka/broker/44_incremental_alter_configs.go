@@ -17,7 +17,7 @@ import (
 // Either all changes to a resource are made or none. SET with a null value is error 42. APPEND and
 // SUBTRACT are error 40 for a config that is not a list. The answer comes when every live node
 // knows the change, or after configsVisible. Chronik's own tools also send their orders about
-// backups and links with it (objformat.Tag, metadata.LinksTag).
+// backups and links with it (adminapi.BucketTag, adminapi.LinksTag).
 
 func init() {
 	serve(api{
@@ -31,7 +31,7 @@ func handleIncrementalAlterConfigs(b *Broker, ctx context.Context, rc *RequestCo
 	req := r.(*kmsg.IncrementalAlterConfigsRequest)
 	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
 	if !req.ValidateOnly {
-		carryOrder(b, ctx, rc, &req.UnknownTags, &resp.UnknownTags)
+		executeBucketCommand(b, ctx, rc, &req.UnknownTags, &resp.UnknownTags)
 		executeLinkCommand(b, ctx, rc, &req.UnknownTags, &resp.UnknownTags)
 	}
 	changes := make([]alteration, len(req.Resources))

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
@@ -18,7 +19,7 @@ import (
 // same node is not listed. A partition that the request names twice is listed twice, as in Kafka.
 //
 // In one-address mode no other answer has the real replicas of a partition. So chronik reassign
-// plan asks for those that are not moving too (metadata.AllPartitionsTag). They are listed
+// plan asks for those that are not moving too (adminapi.AllPartitionsTag). They are listed
 // only if the client may describe their topic.
 
 func init() {
@@ -38,8 +39,7 @@ func handleListPartitionReassignments(b *Broker, ctx context.Context, rc *Reques
 		return resp, nil
 	}
 	img := b.cfg.Cluster.Image()
-	all := false
-	req.UnknownTags.Each(func(tag uint32, _ []byte) { all = all || tag == metadata.AllPartitionsTag && req.Topics != nil })
+	all := req.Topics != nil && adminapi.Has(&req.UnknownTags, adminapi.AllPartitionsTag)
 	list := func(t *metadata.Topic, partitions iter.Seq[*metadata.Partition]) {
 		out := kmsg.NewListPartitionReassignmentsResponseTopic()
 		out.Topic = t.Name

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net"
 	"strconv"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
@@ -27,8 +27,8 @@ import (
 // Only the quorum of the metadata log is described. Its offsets are Raft indexes, and end offsets
 // are exclusive, as in Kafka. Every node takes the request and asks the leader, because only the
 // leader knows the progress of the replicas. Chronik's own tools also ask for the nodes that wait
-// with a new data directory (metadata.ClaimsTag), and for undecided changes
-// (metadata.UndecidedTag).
+// with a new data directory (adminapi.ClaimsTag), and for undecided changes
+// (adminapi.UndecidedTag).
 
 func init() {
 	serve(api{
@@ -80,16 +80,12 @@ func handleDescribeQuorum(b *Broker, ctx context.Context, rc *RequestContext, r 
 		resp.Topics, resp.Nodes = nil, nil
 		resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, withUndecided(err, undecided))
 	}
-	req.UnknownTags.Each(func(tag uint32, _ []byte) {
-		if tag == metadata.ClaimsTag && b.cfg.Directories != nil {
-			claims, _ := json.Marshal(b.cfg.Directories.Claims()) // texts and numbers can't fail
-			resp.UnknownTags.Set(tag, claims)
-		}
-		if tag == metadata.UndecidedTag && err != nil {
-			changes, _ := json.Marshal(undecided) // texts can't fail
-			resp.UnknownTags.Set(tag, changes)
-		}
-	})
+	if adminapi.Has(&req.UnknownTags, adminapi.UndecidedTag) && err != nil {
+		adminapi.Put(&resp.UnknownTags, adminapi.UndecidedTag, undecided)
+	}
+	if adminapi.Has(&req.UnknownTags, adminapi.ClaimsTag) && b.cfg.Directories != nil {
+		adminapi.Put(&resp.UnknownTags, adminapi.ClaimsTag, b.cfg.Directories.Claims())
+	}
 	return resp, nil
 }
 

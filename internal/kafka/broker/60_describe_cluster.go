@@ -2,15 +2,14 @@ package broker
 
 import (
 	"context"
-	"encoding/json"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
-	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
 // DescribeCluster (key 60), 0–2. KIP-700.
@@ -19,8 +18,7 @@ import (
 // v2  fenced brokers if the client asks for them (KIP-1073)
 //
 // In one-address mode there is one broker, as in Metadata. Chronik's own tools also ask for the
-// listeners that some nodes lack (metadata.ListenerGapsTag), and for the state of the bucket
-// (objformat.Tag).
+// listeners that some nodes lack, and about the bucket, links and dead letters (package adminapi).
 
 func init() {
 	serve(api{
@@ -48,21 +46,12 @@ func handleDescribeCluster(b *Broker, ctx context.Context, rc *RequestContext, r
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = b.clusterOperationBits(rc)
 	}
-	req.UnknownTags.Each(func(tag uint32, query []byte) {
-		if tag == metadata.LinksTag {
-			describeLinks(b, ctx, rc, query, &resp.UnknownTags)
-		}
-		if tag == metadata.LettersTag {
-			describeLetters(b, rc, query, &resp.UnknownTags)
-		}
-		if tag == objformat.Tag {
-			describeBucket(b, ctx, rc, query, &resp.UnknownTags)
-		}
-		if tag == metadata.ListenerGapsTag && b.sees(rc, auth.Describe, auth.Cluster, auth.ClusterName) {
-			gaps, _ := json.Marshal(metadata.ListenerGaps(img.Nodes)) // texts and numbers can't fail
-			resp.UnknownTags.Set(tag, gaps)
-		}
-	})
+	describeBucket(b, ctx, rc, &req.UnknownTags, &resp.UnknownTags)
+	describeLinks(b, ctx, rc, &req.UnknownTags, &resp.UnknownTags)
+	if adminapi.Has(&req.UnknownTags, adminapi.ListenerGapsTag) && b.sees(rc, auth.Describe, auth.Cluster, auth.ClusterName) {
+		adminapi.Put(&resp.UnknownTags, adminapi.ListenerGapsTag, metadata.ListenerGaps(img.Nodes))
+	}
+	describeLetters(b, rc, &req.UnknownTags, &resp.UnknownTags)
 	if rc.Mode.OneAddress {
 		front := kmsg.NewDescribeClusterResponseBroker()
 		front.NodeID, front.Host, front.Port = frontID(img), rc.Mode.Host, rc.Mode.Port

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -19,7 +19,7 @@ import (
 // while the node runs or has replicas, because a replica counts for its partition's majority until
 // it has been moved to another node.
 //
-// With metadata.AbandonTag it gives up only the node's old data directory.
+// With adminapi.AbandonTag it gives up only the node's old data directory.
 
 func init() {
 	serve(api{
@@ -39,11 +39,9 @@ func handleUnregisterBroker(b *Broker, ctx context.Context, rc *RequestContext, 
 	ctx, cancel := b.adminContext(ctx, 0)
 	defer cancel()
 	remove, done := b.cfg.Controller.RemoveNode, "a node was removed from the cluster"
-	req.UnknownTags.Each(func(tag uint32, _ []byte) {
-		if tag == metadata.AbandonTag && b.cfg.Directories != nil {
-			remove, done = b.cfg.Directories.Abandon, "the old data directory of a node was given up"
-		}
-	})
+	if adminapi.Has(&req.UnknownTags, adminapi.AbandonTag) && b.cfg.Directories != nil {
+		remove, done = b.cfg.Directories.Abandon, "the old data directory of a node was given up"
+	}
 	err := remove(ctx, req.BrokerID)
 	if errors.Is(err, controller.ErrUnknownNode) {
 		err = coded(kerr.BrokerIDNotRegistered, err.Error())

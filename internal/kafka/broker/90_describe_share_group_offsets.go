@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
@@ -22,7 +22,7 @@ import (
 //
 // The coordinator asks the leaders of the partitions. Null topics stand for all in which the group
 // has state. Without state, also in an unknown group or topic, start and lag are -1. A partition
-// in which the group is at a limit has metadata.QueueLimitTag.
+// in which the group is at a limit has adminapi.QueueLimitTag.
 func init() {
 	serve(api{
 		key: 90, min: 0, max: 1, handle: handleDescribeShareGroupOffsets,
@@ -104,7 +104,7 @@ func describeStarts(b *Broker, ctx context.Context, rc *RequestContext, g kmsg.D
 		p.StartOffset, p.Lag, p.LeaderEpoch = r.Start, r.Lag, r.Epoch
 		p.ErrorCode, p.ErrorMessage = b.refusal(rc, kerr.ErrorForCode(r.Code))
 		if limit := r.Limit.String(); limit != "" {
-			p.UnknownTags.Set(metadata.QueueLimitTag, []byte(limit))
+			p.UnknownTags.Set(adminapi.QueueLimitTag, []byte(limit))
 		}
 	}
 	if all {

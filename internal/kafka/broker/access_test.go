@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 )
@@ -302,7 +303,7 @@ func TestReplicasOfAHiddenTopicAreNotListed(t *testing.T) {
 	f.allow("alice", auth.Describe, auth.Cluster, auth.ClusterName)
 	f.allow("alice", auth.Describe, auth.Topic, "open")
 	req := kmsg.NewPtrListPartitionReassignmentsRequest()
-	req.UnknownTags.Set(metadata.AllPartitionsTag, nil)
+	req.UnknownTags.Set(adminapi.AllPartitionsTag, nil)
 	for _, name := range []string{"open", "secret"} {
 		f.topic(name, 1)
 		req.Topics = append(req.Topics, kmsg.ListPartitionReassignmentsRequestTopic{Topic: name, Partitions: []int32{0}})

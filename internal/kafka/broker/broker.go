@@ -16,6 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/defaults"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
@@ -39,7 +40,7 @@ type Storage struct {
 	// DataDir is described by DescribeLogDirs, which answers with an error if it is nil.
 	DataDir DataDir
 	// Trouble, which may be nil, says why this node's replica of a partition does not work.
-	Trouble func(*metadata.Partition) (cause metadata.Cause, detail string)
+	Trouble func(*metadata.Partition) (cause adminapi.Cause, detail string)
 	// Backups is nil for a node without a bucket. Otherwise DownloadWait returns
 	// remote.fetch.max.wait.ms.
 	Backups      Backups

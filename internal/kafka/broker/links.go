@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -10,55 +9,55 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// Links answers the requests of Chronik's own tools about links (metadata.LinksTag).
+// Links answers the requests of Chronik's own tools about links (adminapi.LinksTag).
 type Links interface {
-	Status(ctx context.Context, q metadata.LinkQuery) []metadata.LinkStatus
-	Execute(ctx context.Context, o metadata.LinkCommand) (metadata.LinkResult, error)
+	Status(ctx context.Context, q adminapi.LinkQuery) []adminapi.LinkStatus
+	Execute(ctx context.Context, cmd adminapi.LinkCommand) (adminapi.LinkResult, error)
 }
 
-// describeLinks adds the answer to a query to the tags of a response.
-func describeLinks(b *Broker, ctx context.Context, rc *RequestContext, query []byte, to *kmsg.Tags) {
-	var q metadata.LinkQuery
-	if b.cfg.Links != nil && b.sees(rc, auth.Describe, auth.Cluster, auth.ClusterName) && json.Unmarshal(query, &q) == nil {
-		status, _ := json.Marshal(b.cfg.Links.Status(ctx, q)) // texts and numbers can't fail
-		to.Set(metadata.LinksTag, status)
+// describeLinks answers the query in the tags of a request, if there is one.
+func describeLinks(b *Broker, ctx context.Context, rc *RequestContext, from, to *kmsg.Tags) {
+	if !adminapi.Has(from, adminapi.LinksTag) || b.cfg.Links == nil || !b.sees(rc, auth.Describe, auth.Cluster, auth.ClusterName) {
+		return
+	}
+	if q, err := adminapi.Get[adminapi.LinkQuery](from, adminapi.LinksTag); err == nil {
+		adminapi.Put(to, adminapi.LinksTag, b.cfg.Links.Status(ctx, q))
 	}
 }
 
 // executeLinkCommand executes the command in the tags of a request, if there is one. It needs ALTER
 // on the cluster.
 func executeLinkCommand(b *Broker, ctx context.Context, rc *RequestContext, from, to *kmsg.Tags) {
-	from.Each(func(tag uint32, text []byte) {
-		if tag != metadata.LinksTag || b.cfg.Links == nil {
-			return
-		}
-		var o metadata.LinkCommand
-		var result metadata.LinkResult
-		err := b.mayCluster(rc, auth.Alter)
-		if err == nil {
-			err = json.Unmarshal(text, &o)
-		}
-		if err == nil {
-			result, err = b.cfg.Links.Execute(ctx, o)
-		}
-		if p := b.policy(); o.Settings.ACLs && (p == nil || p.Trial) {
-			result.Notes = append(result.Notes, "this cluster does not enforce ACLs, so every client may read the mirrors: create the users, and run chronik acl mode enforce")
-		}
-		if log := (changeLog{b: b, rc: rc}); err != nil {
-			result.Error = *messageOf(err)
-		} else if o.Execute {
-			log.Info("an order about a link was carried out", "order", fmt.Sprintf("%.1000s", text))
-			ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, configsVisible)
-			defer cancel()
-			b.awaitImages(ctx, b.cfg.Cluster.Image().Index)
-		}
-		text, _ = json.Marshal(result) // texts and numbers can't fail
-		to.Set(tag, text)
-	})
+	text, ok := adminapi.Bytes(from, adminapi.LinksTag)
+	if !ok || b.cfg.Links == nil {
+		return
+	}
+	var cmd adminapi.LinkCommand
+	var result adminapi.LinkResult
+	err := b.mayCluster(rc, auth.Alter)
+	if err == nil {
+		cmd, err = adminapi.Get[adminapi.LinkCommand](from, adminapi.LinksTag)
+	}
+	if err == nil {
+		result, err = b.cfg.Links.Execute(ctx, cmd)
+	}
+	if p := b.policy(); cmd.Settings.ACLs && (p == nil || p.Trial) {
+		result.Notes = append(result.Notes, "this cluster does not enforce ACLs, so every client may read the mirrors: create the users, and run chronik acl mode enforce")
+	}
+	if log := (changeLog{b: b, rc: rc}); err != nil {
+		result.Error = *messageOf(err)
+	} else if cmd.Execute {
+		log.Info("an order about a link was carried out", "order", fmt.Sprintf("%.1000s", text))
+		ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, configsVisible)
+		defer cancel()
+		b.awaitImages(ctx, b.cfg.Cluster.Image().Index)
+	}
+	adminapi.Put(to, adminapi.LinksTag, result)
 }
 
 // keepMirrored refuses configs for a mirror that differ from its source's. t may be nil.

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord/group/share"
@@ -159,25 +159,24 @@ func (r letterRoute) refusal(img *metadata.Image, layers config.Layers, policy *
 	return nil
 }
 
-// maxRefusedRoutes bounds the entries of metadata.LettersStatus.Refused.
+// maxRefusedRoutes bounds the entries of adminapi.LettersStatus.Refused.
 const maxRefusedRoutes = 10_000
 
-// describeLetters adds the answer to a metadata.LettersQuery to the tags of a response.
-func describeLetters(b *Broker, rc *RequestContext, query []byte, to *kmsg.Tags) {
-	var q metadata.LettersQuery
-	if json.Unmarshal(query, &q) != nil {
+// describeLetters answers the adminapi.LettersQuery in the tags of a request, if there is one.
+func describeLetters(b *Broker, rc *RequestContext, from, to *kmsg.Tags) {
+	q, err := adminapi.Get[adminapi.LettersQuery](from, adminapi.LettersTag)
+	if err != nil {
 		return
 	}
 	img := b.cfg.Cluster.Image()
-	status := metadata.LettersStatus{Refused: refusedRoutes(b, rc, img, q.Jobs)}
+	status := adminapi.LettersStatus{Refused: refusedRoutes(b, rc, img, q.Jobs)}
 	if q.Unchecked && b.sees(rc, auth.DescribeConfigs, auth.Cluster, auth.ClusterName) {
 		status.Unchecked = uncheckedLetters(img)
 	}
-	text, _ := json.Marshal(status) // texts can't fail
-	to.Set(metadata.LettersTag, text)
+	adminapi.Put(to, adminapi.LettersTag, status)
 }
 
-// refusedRoutes returns metadata.LettersStatus.Refused for the groups and topics that the client
+// refusedRoutes returns adminapi.LettersStatus.Refused for the groups and topics that the client
 // may describe.
 func refusedRoutes(b *Broker, rc *RequestContext, img *metadata.Image, jobs map[string][]string) map[string]map[string]string {
 	refused, count := map[string]map[string]string{}, 0
@@ -206,7 +205,7 @@ func refusedRoutes(b *Broker, rc *RequestContext, img *metadata.Image, jobs map[
 	return refused
 }
 
-// uncheckedLetters returns metadata.LettersStatus.Unchecked.
+// uncheckedLetters returns adminapi.LettersStatus.Unchecked.
 func uncheckedLetters(img *metadata.Image) map[string]string {
 	unchecked := map[string]string{}
 	for group, set := range img.GroupConfigs.All() {

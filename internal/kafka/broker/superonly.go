@@ -2,11 +2,10 @@ package broker
 
 import (
 	"errors"
-	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
 // superOnly marks the refusal of a change that only a super user may make. The console of release
@@ -15,11 +14,9 @@ type superOnly struct{ error }
 
 func (s superOnly) Unwrap() error { return s.error }
 
-// tagSuperOnly answers auth.SuperOnlyTag for the error of a result, if the request has asked.
+// tagSuperOnly answers adminapi.SuperOnlyTag for the error of a result, if the request has asked.
 func tagSuperOnly(asked, result *kmsg.Tags, err error) {
-	asked.Each(func(tag uint32, _ []byte) {
-		if tag == auth.SuperOnlyTag && err != nil {
-			result.Set(tag, strconv.AppendBool(nil, errors.As(err, new(superOnly))))
-		}
-	})
+	if err != nil && adminapi.Has(asked, adminapi.SuperOnlyTag) {
+		adminapi.Put(result, adminapi.SuperOnlyTag, errors.As(err, new(superOnly)))
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -33,8 +34,8 @@ func TestARefusalSaysInAFieldWhetherAnACLHelps(t *testing.T) {
 		}
 	}
 	expect("") // Kafka's clients do not ask.
-	configs.Resources[0].UnknownTags.Set(auth.SuperOnlyTag, nil)
-	users.UnknownTags.Set(auth.SuperOnlyTag, nil)
+	configs.Resources[0].UnknownTags.Set(adminapi.SuperOnlyTag, nil)
+	users.UnknownTags.Set(adminapi.SuperOnlyTag, nil)
 	expect("false false ")
 	f.allow("alice", auth.Alter, auth.Cluster, auth.ClusterName)
 	f.allow("alice", auth.AlterConfigs, auth.Cluster, auth.ClusterName)

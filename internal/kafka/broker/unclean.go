@@ -2,21 +2,19 @@ package broker
 
 import (
 	"context"
-	"encoding/json"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-// uncleanRequest returns whether ElectLeaders has metadata.UncleanTag, and what that asks for.
+// uncleanRequest returns whether ElectLeaders has adminapi.UncleanTag, and what that asks for.
 func uncleanRequest(req *kmsg.ElectLeadersRequest) (execute, ok bool) {
-	req.UnknownTags.Each(func(tag uint32, b []byte) {
-		if tag == metadata.UncleanTag && len(b) == 1 && req.ElectionType == electUnclean {
-			execute, ok = b[0] == 1, true
-		}
-	})
-	return execute, ok
+	content, _ := adminapi.Bytes(&req.UnknownTags, adminapi.UncleanTag)
+	if len(content) != 1 || req.ElectionType != electUnclean {
+		return false, false
+	}
+	return content[0] == adminapi.UncleanExecute, true
 }
 
 // recoverPartitions answers such a request.
@@ -29,12 +27,11 @@ func recoverPartitions(ctx context.Context, b *Broker, req *kmsg.ElectLeadersReq
 		named[t.Topic] = append(named[t.Topic], t.Partitions...)
 	}
 	plan, err := b.cfg.ElectUnclean(ctx, named, execute)
-	answer := metadata.UncleanAnswer{Partitions: plan}
+	answer := adminapi.UncleanAnswer{Partitions: plan}
 	if err != nil {
 		answer.Error = err.Error()
 	}
-	body, err := json.Marshal(answer)
 	resp := req.ResponseKind().(*kmsg.ElectLeadersResponse)
-	resp.UnknownTags.Set(metadata.UncleanTag, body)
-	return resp, err
+	adminapi.Put(&resp.UnknownTags, adminapi.UncleanTag, answer)
+	return resp, nil
 }

@@ -10,38 +10,38 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
 // These tests are about what allow.everyone.if.no.acl.found=true leaves closed.
 
-type countedLinkOrders struct{ *countedOrders }
+type countedLinkCommands struct{ *countedCommands }
 
-func (countedLinkOrders) Status(context.Context, metadata.LinkQuery) []metadata.LinkStatus {
+func (countedLinkCommands) Status(context.Context, adminapi.LinkQuery) []adminapi.LinkStatus {
 	return nil
 }
 
-func (c countedLinkOrders) Execute(context.Context, metadata.LinkCommand) (metadata.LinkResult, error) {
+func (c countedLinkCommands) Execute(context.Context, adminapi.LinkCommand) (adminapi.LinkResult, error) {
 	c.Add(1)
-	return metadata.LinkResult{}, nil
+	return adminapi.LinkResult{}, nil
 }
 
 func TestNobodyOrdersBackupsOrLinksForLackOfARule(t *testing.T) {
-	var orders countedOrders
-	f := newFleet(t, 1, func(_ int32, c *Config) { c.Backups, c.Links = &orders, countedLinkOrders{&orders} })
+	var commands countedCommands
+	f := newFleet(t, 1, func(_ int32, c *Config) { c.Backups, c.Links = &commands, countedLinkCommands{&commands} })
 	f.set(config.AllowWithoutACL, "true")
 	f.set(config.AuthorizerMode, config.AuthorizerEnforce)
 	c, req := f.nodes[1].dial(t), kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.UnknownTags.Set(objformat.Tag, []byte(`{"Restore":"pay","From":"nightly","As":"mine"}`))
-	req.UnknownTags.Set(metadata.LinksTag, []byte(`{"Verb":"promote"}`))
-	if ask[*kmsg.IncrementalAlterConfigsResponse](c, 1, req); orders.Load() != 0 {
-		t.Errorf("%d orders of a stranger were carried out", orders.Load())
+	req.UnknownTags.Set(adminapi.BucketTag, []byte(`{"Restore":"pay","From":"nightly","As":"mine"}`))
+	req.UnknownTags.Set(adminapi.LinksTag, []byte(`{"Verb":"promote"}`))
+	if ask[*kmsg.IncrementalAlterConfigsResponse](c, 1, req); commands.Load() != 0 {
+		t.Errorf("%d commands of a stranger were executed", commands.Load())
 	}
 	f.allow(auth.Wildcard, auth.Alter, auth.Cluster, auth.ClusterName)
-	if ask[*kmsg.IncrementalAlterConfigsResponse](c, 1, req); orders.Load() != 2 {
-		t.Errorf("%d of 2 orders were carried out with an ACL", orders.Load())
+	if ask[*kmsg.IncrementalAlterConfigsResponse](c, 1, req); commands.Load() != 2 {
+		t.Errorf("%d of 2 commands were executed with an ACL", commands.Load())
 	}
 }
 

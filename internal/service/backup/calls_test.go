@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
@@ -16,8 +17,8 @@ func TestCallsKeepTheirJSON(t *testing.T) {
 		Request{Refresh: true},
 		Report{},
 		Report{
-			Usage:   objformat.Usage{InBucket: 1, OnlyLocal: 2, Waiting: 3, Overdue: 4, Restoring: 5, Problems: []string{"p"}},
-			Running: objformat.Backup{Name: "b", Began: time.UnixMilli(6).UTC(), State: objformat.Begun, Note: "why"},
+			BucketUsage: adminapi.BucketUsage{InBucket: 1, OnlyLocal: 2, Waiting: 3, Overdue: 4, Restoring: 5, Problems: []string{"p"}},
+			Running:     objformat.Backup{Name: "b", Began: time.UnixMilli(6).UTC(), State: objformat.Begun, Note: "why"},
 		},
 	}
 	var got []byte

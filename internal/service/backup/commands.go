@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/service/tier"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
@@ -23,7 +24,7 @@ const (
 )
 
 // Execute implements broker.Backups. Any node can execute a command.
-func (s *Service) Execute(ctx context.Context, cmd objformat.Command) error {
+func (s *Service) Execute(ctx context.Context, cmd adminapi.BucketCommand) error {
 	backups, err := s.awaitBackups(ctx)
 	if err != nil {
 		return err
@@ -93,7 +94,7 @@ func (s *Service) createBackup(ctx context.Context, name string, all []objformat
 }
 
 // decideDelete returns the backups that a command deletes. There is at least one, or an error.
-func decideDelete(cmd objformat.Command, all []objformat.Backup) ([]objformat.Backup, error) {
+func decideDelete(cmd adminapi.BucketCommand, all []objformat.Backup) ([]objformat.Backup, error) {
 	if cmd.Create != "" {
 		return nil, errors.New("a command can't both create and delete a backup: send two commands")
 	}
@@ -105,7 +106,7 @@ func decideDelete(cmd objformat.Command, all []objformat.Backup) ([]objformat.Ba
 }
 
 // deleteBackup deletes what decideDelete returns, unless a restore may be reading it.
-func (s *Service) deleteBackup(ctx context.Context, cmd objformat.Command, all []objformat.Backup) error {
+func (s *Service) deleteBackup(ctx context.Context, cmd adminapi.BucketCommand, all []objformat.Backup) error {
 	named, err := decideDelete(cmd, all)
 	if err != nil {
 		return err

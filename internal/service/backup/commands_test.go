@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
@@ -42,13 +43,13 @@ func TestACommandDeletesOnlyTheBackupsThatItNames(t *testing.T) {
 	mine := backups{byUser(2, objformat.Failed), byUser(1, objformat.Done)}
 	all := append(backups{bySchedule(3, objformat.Done)}, mine...)
 	for name, c := range map[string]struct {
-		cmd     objformat.Command
+		cmd     adminapi.BucketCommand
 		deleted backups
 		refusal string
 	}{
-		"all with the name": {objformat.Command{Delete: "mine"}, mine, ""},
-		"an unknown name":   {objformat.Command{Delete: "min"}, nil, "no backup named"},
-		"two names":         {objformat.Command{Create: "mi", Delete: "ne"}, nil, "two commands"},
+		"all with the name": {adminapi.BucketCommand{Delete: "mine"}, mine, ""},
+		"an unknown name":   {adminapi.BucketCommand{Delete: "min"}, nil, "no backup named"},
+		"two names":         {adminapi.BucketCommand{Create: "mi", Delete: "ne"}, nil, "two commands"},
 	} {
 		deleted, err := decideDelete(c.cmd, all)
 		if !slices.Equal(deleted, c.deleted) || !says(err, c.refusal) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
@@ -17,7 +18,7 @@ import (
 )
 
 // restoreTopic creates a topic that gets the records of a topic in a backup, or of a deleted one.
-func (s *Service) restoreTopic(ctx context.Context, cmd objformat.Command) error {
+func (s *Service) restoreTopic(ctx context.Context, cmd adminapi.BucketCommand) error {
 	img, err := s.Controller.Read(ctx)
 	if err != nil {
 		return err
@@ -57,7 +58,7 @@ func checkRestoredName(name string, img *metadata.Image) error {
 }
 
 // checkRestore returns an error if restoring a topic from its pins would not give the user its records.
-func checkRestore(cmd objformat.Command, pins []objformat.Pin) error {
+func checkRestore(cmd adminapi.BucketCommand, pins []objformat.Pin) error {
 	hasRecords := slices.ContainsFunc(pins, func(p objformat.Pin) bool { return p.Bytes > 0 })
 	if cmd.From == objformat.Newest && !hasRecords {
 		return fmt.Errorf("the newest state in the bucket has no records of %q: name a backup with --from", cmd.Restore)
@@ -74,7 +75,7 @@ func checkRestore(cmd objformat.Command, pins []objformat.Pin) error {
 }
 
 // findTopic returns the topic that a command restores.
-func (s *Service) findTopic(ctx context.Context, img *metadata.Image, cmd objformat.Command) (objformat.Topic, error) {
+func (s *Service) findTopic(ctx context.Context, img *metadata.Image, cmd adminapi.BucketCommand) (objformat.Topic, error) {
 	if cmd.From == "" {
 		return s.findDeleted(ctx, img, cmd.Restore)
 	}

@@ -6,23 +6,24 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
 func TestARestoreThatWouldLackItsRecordsIsRefused(t *testing.T) {
-	with := func(name, value string) objformat.Command {
-		return objformat.Command{Configs: map[string]string{name: value}}
+	with := func(name, value string) adminapi.BucketCommand {
+		return adminapi.BucketCommand{Configs: map[string]string{name: value}}
 	}
 	tiered, local := objformat.Pin{Bytes: 1, Tiered: true}, objformat.Pin{Bytes: 1}
 	for name, c := range map[string]struct {
-		cmd     objformat.Command
+		cmd     adminapi.BucketCommand
 		pin     objformat.Pin
 		refusal string
 	}{
-		"an empty topic of a backup":  {objformat.Command{From: "b"}, objformat.Pin{}, ""},
-		"an empty newest state":       {objformat.Command{From: objformat.Newest}, objformat.Pin{}, "no records"},
-		"the newest state":            {objformat.Command{From: objformat.Newest}, tiered, ""},
+		"an empty topic of a backup":  {adminapi.BucketCommand{From: "b"}, objformat.Pin{}, ""},
+		"an empty newest state":       {adminapi.BucketCommand{From: objformat.Newest}, objformat.Pin{}, "no records"},
+		"the newest state":            {adminapi.BucketCommand{From: objformat.Newest}, tiered, ""},
 		"tiering is left on":          {with(config.RemoteEnable, "true"), tiered, ""},
 		"tiering is turned off":       {with(config.RemoteEnable, "false"), tiered, "stays tiered"},
 		"a tiered topic is compacted": {with("cleanup.policy", "delete,compact"), tiered, "stays tiered"},

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/service/tier"
@@ -20,14 +21,14 @@ const Method uint16 = 0x1201
 
 // Request asks a node for its Report.
 type Request struct {
-	objformat.Query
+	adminapi.BucketQuery
 	// Refresh asks it to refresh its tier.BucketState instead. The report is then empty.
 	Refresh bool `json:"Look"`
 }
 
-// Report is one node's part of a objformat.Status.
+// Report is one node's part of an adminapi.BucketStatus.
 type Report struct {
-	objformat.Usage
+	adminapi.BucketUsage
 	Running objformat.Backup // the backup that the node is making, or zero
 }
 
@@ -40,12 +41,12 @@ func (s *Service) Handle(ctx context.Context, req Request) (Report, error) {
 		s.Tier.Refresh(ctx)
 		return Report{}, nil
 	}
-	return s.Report(req.Query), nil
+	return s.Report(req.BucketQuery), nil
 }
 
 // Report returns this node's report. One about a topic has nothing about the cluster's duties.
-func (s *Service) Report(q objformat.Query) Report {
-	r := Report{Usage: s.Tier.Usage(q)}
+func (s *Service) Report(q adminapi.BucketQuery) Report {
+	r := Report{BucketUsage: s.Tier.Usage(q)}
 	if q.Topic != "" {
 		return r
 	}
@@ -53,7 +54,7 @@ func (s *Service) Report(q objformat.Query) Report {
 	defer s.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(s.failures)) {
 		if err := s.failures[name]; err != nil {
-			r.Add(objformat.Usage{Problems: []string{name + ": " + err.Error()}})
+			r.Add(adminapi.BucketUsage{Problems: []string{name + ": " + err.Error()}})
 		}
 	}
 	r.Running = s.running
@@ -64,7 +65,7 @@ func (s *Service) Report(q objformat.Query) Report {
 func WithoutBucket(node int32) func(context.Context, Request) (Report, error) {
 	return func(_ context.Context, req Request) (Report, error) {
 		problem := fmt.Sprintf("node %d has no bucket: start it with the --remote-url of the others", node)
-		return Report{Usage: objformat.Usage{Topic: req.Topic, Problems: []string{problem}}}, nil
+		return Report{BucketUsage: adminapi.BucketUsage{Topic: req.Topic, Problems: []string{problem}}}, nil
 	}
 }
 
@@ -89,17 +90,17 @@ func (s *Service) askAll(ctx context.Context, req Request) []Report {
 func (s *Service) refreshAll(ctx context.Context) { s.askAll(ctx, Request{Refresh: true}) }
 
 // Status implements broker.Backups. It asks the nodes, and not the store.
-func (s *Service) Status(ctx context.Context, q objformat.Query) objformat.Status {
+func (s *Service) Status(ctx context.Context, q adminapi.BucketQuery) adminapi.BucketStatus {
 	state := s.Tier.BucketState()
-	st := objformat.Status{
-		Usage:    objformat.Usage{Topic: q.Topic},
-		Backups:  append([]objformat.Backup{}, state.Backups...), // never nil, so that the JSON has a list
-		Interval: s.Number(config.BackupInterval),
+	st := adminapi.BucketStatus{
+		BucketUsage: adminapi.BucketUsage{Topic: q.Topic},
+		Backups:     append([]objformat.Backup{}, state.Backups...), // never nil, so that the JSON has a list
+		Interval:    s.Number(config.BackupInterval),
 	}
 	if neverRead := state.Owner.Epoch == 0; neverRead && !errors.Is(state.Err, tier.ErrUnclaimed) {
 		st.Unlisted = fmt.Sprint(state.Err)
 	}
-	for _, r := range s.askAll(ctx, Request{Query: q}) {
+	for _, r := range s.askAll(ctx, Request{BucketQuery: q}) {
 		st.Add(r.Answering(q))
 		for i, b := range st.Backups {
 			if b.State == objformat.Begun && b.ID() == r.Running.ID() {
@@ -113,7 +114,7 @@ func (s *Service) Status(ctx context.Context, q objformat.Query) objformat.Statu
 
 // restoreRuns reports whether any partition of the cluster is being restored.
 func (s *Service) restoreRuns(ctx context.Context) bool {
-	return s.Status(ctx, objformat.Query{}).Restoring > 0
+	return s.Status(ctx, adminapi.BucketQuery{}).Restoring > 0
 }
 
 // restoringPartitions counts the partitions of a restored cluster that take no records yet.

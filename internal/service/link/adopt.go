@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 )
@@ -76,7 +77,7 @@ func (c *command) planAdoption(
 			refusals = append(refusals, checkAdoptable(t, theirs[name], here))
 			c.change.Mirrors[t.ID] = c.adoptedMirror(t, from, theirs[name])
 		}
-		c.addResult(metadata.LinkedTopic{Name: name, Partitions: len(from.partitions)})
+		c.addResult(adminapi.LinkedTopic{Name: name, Partitions: len(from.partitions)})
 	}
 	if err := errors.Join(refusals...); err != nil {
 		return fmt.Errorf("no topic was adopted: run adopt again after this\n%w", err)

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/partition"
@@ -31,7 +32,7 @@ type Request struct {
 	Gaps  []group.Gap `json:",omitempty"`
 	Shard int32       `json:",omitempty"`
 	// Verify makes the leader of a partition compare it with its source.
-	Verify *metadata.LinkCommand `json:",omitempty"`
+	Verify *adminapi.LinkCommand `json:",omitempty"`
 }
 
 // Response answers a Request.
@@ -39,16 +40,16 @@ type Response struct {
 	Error           string
 	Reports         reports
 	Problems, Notes []string
-	Obstacles       []metadata.Obstacle `json:",omitempty"`
+	Obstacles       []adminapi.Obstacle `json:",omitempty"`
 	Cluster         string              // the source's id, after a probe
-	Compared        metadata.Compared
+	Compared        adminapi.Compared
 	Kept            groupsByTopic `json:",omitempty"` // see uncopied
 }
 
 // report is what a leader says about a partition. It has only committed facts, so the report of a
 // deposed leader is outdated at worst.
 type report struct {
-	metadata.Progress
+	adminapi.Progress
 	Term           uint64
 	Round          int32
 	Active, Failed bool

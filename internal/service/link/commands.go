@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
@@ -23,14 +24,14 @@ const (
 
 // command is one attempt at an operator's command. It plans a change of the metadata from one image.
 type command struct {
-	metadata.LinkCommand
+	adminapi.LinkCommand
 	outcome
 	s      *Service
 	img    *metadata.Image
 	source *source
 	// change has the link's next version at first. The verb completes it.
 	change controller.LinkChange
-	result metadata.LinkResult
+	result adminapi.LinkResult
 }
 
 var verbs = map[string]func(*command, context.Context) error{
@@ -44,8 +45,8 @@ var verbs = map[string]func(*command, context.Context) error{
 }
 
 // Execute implements broker.Links. A promotion goes on after it has returned.
-func (s *Service) Execute(ctx context.Context, given metadata.LinkCommand) (metadata.LinkResult, error) {
-	var none metadata.LinkResult
+func (s *Service) Execute(ctx context.Context, given adminapi.LinkCommand) (adminapi.LinkResult, error) {
+	var none adminapi.LinkResult
 	if err := metadata.CheckLinkName(given.Name); err != nil {
 		return none, err
 	}
@@ -74,7 +75,7 @@ func (s *Service) Execute(ctx context.Context, given metadata.LinkCommand) (meta
 	}
 }
 
-func (s *Service) newCommand(img *metadata.Image, given metadata.LinkCommand) *command {
+func (s *Service) newCommand(img *metadata.Image, given adminapi.LinkCommand) *command {
 	var next metadata.Link
 	if old := img.Links[given.Name]; old != nil {
 		next = *old
@@ -103,7 +104,7 @@ func (c *command) run(ctx context.Context) error {
 }
 
 // addResult names a topic in the result.
-func (c *command) addResult(t metadata.LinkedTopic) {
+func (c *command) addResult(t adminapi.LinkedTopic) {
 	c.result.Topics = append(c.result.Topics, t)
 }
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -84,7 +84,7 @@ func (c *command) addSizes(ctx context.Context, topics []controller.NewTopic, md
 	}
 	c.problem("the sizes are not known", err)
 	for _, t := range topics {
-		listed := metadata.LinkedTopic{Name: t.Name, Partitions: int(t.Partitions)}
+		listed := adminapi.LinkedTopic{Name: t.Name, Partitions: int(t.Partitions)}
 		for _, p := range md.topics[t.Name].partitions {
 			listed.Offsets += max(ends[p.TopicPartition]-starts[p.TopicPartition], 0)
 		}

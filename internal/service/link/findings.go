@@ -6,14 +6,14 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
 // outcome is what a command, or one pass of a duty, has found. Problems need an operator. Notes name
 // what is left out, or what is waited for.
 type outcome struct {
 	problems, notes []string
-	obstacles       []metadata.Obstacle
+	obstacles       []adminapi.Obstacle
 }
 
 // problem adds an error, unless it is nil.
@@ -31,7 +31,7 @@ func (o *outcome) note(format string, args ...any) {
 // topic in the text.
 func (o *outcome) obstacle(topic string, why error) {
 	o.note("the promotion of %s waits: %v", topic, why)
-	o.obstacles = append(o.obstacles, metadata.Obstacle{Topic: topic, Note: o.notes[len(o.notes)-1]})
+	o.obstacles = append(o.obstacles, adminapi.Obstacle{Topic: topic, Note: o.notes[len(o.notes)-1]})
 }
 
 // shorten shortens a list for people.
@@ -87,7 +87,7 @@ func (f *findings) list() (problems, notes []string) {
 }
 
 // obstacles returns the obstacles of all duties.
-func (f *findings) obstacles() (all []metadata.Obstacle) {
+func (f *findings) obstacles() (all []adminapi.Obstacle) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, o := range f.last {

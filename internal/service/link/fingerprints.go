@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
@@ -100,7 +100,7 @@ func sumOf(r *record.Record) uint64 {
 
 // matchRecords counts the records of both sides below c.Next, up to the first difference. If the topic
 // is compacted, a record that only one side has is no difference.
-func matchRecords(c *metadata.Compared, theirs, ours []fingerprint, compacted bool) {
+func matchRecords(c *adminapi.Compared, theirs, ours []fingerprint, compacted bool) {
 	// With a last entry at c.Next, neither list becomes empty in the loop.
 	theirs = append(theirs, fingerprint{offset: c.Next})
 	ours = append(ours, fingerprint{offset: c.Next})

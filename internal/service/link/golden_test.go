@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
@@ -20,15 +21,15 @@ import (
 func releasedMessages() map[string]any {
 	id := uuid.UUID{15: 1}
 	settings := metadata.LinkSettings{Topics: "t.*", Exclude: "tx", Groups: "g.*", ACLs: true, Rate: 1}
-	command := metadata.LinkCommand{
+	command := adminapi.LinkCommand{
 		Verb: "verify", Name: "l", Execute: true, Settings: settings, Topics: []string{"t"},
 		All: true, Force: true, Skip: 1, Partition: 2, From: 3,
 	}
 	offset := group.Copied{Version: 1, CommitPartition: group.CommitPartition{
 		Topic: "t", TopicID: id, Partition: 2, Offset: 3, LeaderEpoch: 4, Metadata: "m",
 	}}
-	progress := metadata.Progress{Lag: 1, LagMs: 2, Missed: 3, Open: 4, Failure: "f", Waits: "w"}
-	compared := metadata.Compared{Next: 1, End: 2, Equal: 3, Compacted: 4, Lag: 5, Difference: "d"}
+	progress := adminapi.Progress{Lag: 1, LagMs: 2, Missed: 3, Open: 4, Failure: "f", Waits: "w"}
+	compared := adminapi.Compared{Next: 1, End: 2, Equal: 3, Compacted: 4, Lag: 5, Difference: "d"}
 	mirror := metadata.Mirror{
 		Link: "l", Cluster: "c", Topic: id, Stage: metadata.Promoted, Version: 1, Round: 2, Ends: []int64{3},
 		Forced: true, Skip: 4, Failed: true, PromotedAt: 5, Note: "n",
@@ -63,16 +64,16 @@ func releasedMessages() map[string]any {
 			Serial: 1, Round: 2, Active: true, Failure: "f", Epoch: 3, EpochBefore: 4, EpochStart: 5, Synced: 6,
 			Began: 7, SourceEnd: 8, Missed: 9, MissedTo: 10, Closed: 11, Copied: 12, Aborted: 13,
 		},
-		"result": metadata.LinkResult{
+		"result": adminapi.LinkResult{
 			Error: "e", Notes: []string{"n"}, Compared: compared,
-			Topics: []metadata.LinkedTopic{{Name: "t", Partitions: 1, Offsets: 2, Version: 3}},
+			Topics: []adminapi.LinkedTopic{{Name: "t", Partitions: 1, Offsets: 2, Version: 3}},
 		},
-		"query": metadata.LinkQuery{Name: "l", Stored: true},
-		"status": metadata.LinkStatus{
+		"query": adminapi.LinkQuery{Name: "l", Stored: true},
+		"status": adminapi.LinkStatus{
 			Name: "l", LinkSettings: settings, Paused: true, Problems: []string{"p"}, Notes: []string{"n"},
-			Mirrors: []metadata.MirrorStatus{{
+			Mirrors: []adminapi.MirrorStatus{{
 				Name: "t", Mirror: mirror, Progress: progress,
-				Partitions: []metadata.MirrorPartition{{Index: 1, End: 2, Progress: progress}},
+				Partitions: []adminapi.MirrorPartition{{Index: 1, End: 2, Progress: progress}},
 			}},
 		},
 	}

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/partition"
 )
@@ -68,8 +68,8 @@ func (m *mirror) needsSaving(at *partition.Position) bool {
 }
 
 // progress describes the mirror at a position. After a promotion it describes that moment.
-func (m *mirror) progress(at *partition.Position) metadata.Progress {
-	out := metadata.Progress{Missed: at.Missed, Failure: at.Failure}
+func (m *mirror) progress(at *partition.Position) adminapi.Progress {
+	out := adminapi.Progress{Missed: at.Missed, Failure: at.Failure}
 	if at.Closed != 0 {
 		out.Lag = max(at.SourceEnd-at.Copied, 0)
 		out.LagMs = max(at.Closed-at.Synced, 0)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
@@ -45,7 +46,7 @@ func (c *command) promote(ctx context.Context) error {
 			c.change.Mirrors[t.ID] = next
 			version = next.Version
 		}
-		c.addResult(metadata.LinkedTopic{Name: name, Partitions: len(t.Partitions), Version: version})
+		c.addResult(adminapi.LinkedTopic{Name: name, Partitions: len(t.Partitions), Version: version})
 	}
 	return nil
 }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
@@ -111,7 +111,7 @@ func checkSameBatch(theirs, ours batch, end int64) error {
 	if err != nil {
 		return fmt.Errorf("comparing the mirror's last batch: %w", err)
 	}
-	found := metadata.Compared{Next: end}
+	found := adminapi.Compared{Next: end}
 	matchRecords(&found, there.records, here.records, true)
 	if found.Difference != "" || !sameHeader(theirs.Header, ours.Header) {
 		return permanentf("the source has truncated its log, or was restored from a copy: "+

@@ -2,7 +2,6 @@ package link
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -10,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
 
@@ -122,12 +122,8 @@ func ask[R kmsg.Response](ctx context.Context, c *source, addr string, req kmsg.
 
 // mirrors returns which of the source's own topics are or were mirrors. Only Chronik names any.
 func (c *source) mirrors(ctx context.Context) (map[string]*metadata.Mirror, error) {
-	query, err := json.Marshal(metadata.LinkQuery{Stored: true})
-	if err != nil {
-		return nil, err
-	}
 	req := kmsg.NewPtrDescribeClusterRequest()
-	req.UnknownTags.Set(metadata.LinksTag, query)
+	adminapi.Put(&req.UnknownTags, adminapi.LinksTag, adminapi.LinkQuery{Stored: true})
 	resp, err := ask[*kmsg.DescribeClusterResponse](ctx, c, "", req)
 	if errors.Is(err, errors.ErrUnsupported) {
 		return nil, nil
@@ -135,13 +131,8 @@ func (c *source) mirrors(ctx context.Context) (map[string]*metadata.Mirror, erro
 	if err != nil {
 		return nil, err
 	}
-	var links []metadata.LinkStatus
-	resp.UnknownTags.Each(func(tag uint32, b []byte) {
-		if tag == metadata.LinksTag {
-			err = json.Unmarshal(b, &links)
-		}
-	})
-	if err != nil {
+	links, err := adminapi.Get[[]adminapi.LinkStatus](&resp.UnknownTags, adminapi.LinksTag)
+	if err != nil && !errors.Is(err, adminapi.ErrAbsent) {
 		return nil, err
 	}
 	mirrors := map[string]*metadata.Mirror{}

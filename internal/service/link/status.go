@@ -7,13 +7,14 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
 
 // Status implements broker.Links. It asks the nodes of this cluster, and not the source.
-func (s *Service) Status(ctx context.Context, q metadata.LinkQuery) []metadata.LinkStatus {
+func (s *Service) Status(ctx context.Context, q adminapi.LinkQuery) []adminapi.LinkStatus {
 	img := s.Image()
-	out := []metadata.LinkStatus{}
+	out := []adminapi.LinkStatus{}
 	for _, name := range linkNames(img, q.Stored) {
 		if q.Name == "" || q.Name == name {
 			out = append(out, s.linkStatus(ctx, img, name, q))
@@ -37,22 +38,22 @@ func linkNames(img *metadata.Image, withDeleted bool) []string {
 }
 
 func (s *Service) linkStatus(
-	ctx context.Context, img *metadata.Image, name string, q metadata.LinkQuery,
-) metadata.LinkStatus {
+	ctx context.Context, img *metadata.Image, name string, q adminapi.LinkQuery,
+) adminapi.LinkStatus {
 	topics := topicsOf(img, name, metadata.Copying, metadata.Draining, metadata.Promoting, metadata.Promoted)
 	var found Response
 	if !q.Stored {
 		found = s.survey(ctx, name, topics)
 	}
 	l := cmp.Or(img.Links[name], &metadata.Link{})
-	st := metadata.LinkStatus{
+	st := adminapi.LinkStatus{
 		Name:         name,
 		LinkSettings: l.LinkSettings,
 		Paused:       l.Paused,
 		Problems:     found.Problems,
 		Notes:        found.Notes,
 		Obstacles:    found.Obstacles,
-		Mirrors:      []metadata.MirrorStatus{},
+		Mirrors:      []adminapi.MirrorStatus{},
 	}
 	for _, t := range topics {
 		st.Mirrors = append(st.Mirrors, mirrorStatus(t, found.Reports, q.Name != ""))
@@ -61,18 +62,18 @@ func (s *Service) linkStatus(
 }
 
 // mirrorStatus sums up the reports on a topic's partitions. withPartitions also lists them.
-func mirrorStatus(t *metadata.Topic, all reports, withPartitions bool) metadata.MirrorStatus {
-	st := metadata.MirrorStatus{Name: t.Name, Mirror: *t.Mirror}
+func mirrorStatus(t *metadata.Topic, all reports, withPartitions bool) adminapi.MirrorStatus {
+	st := adminapi.MirrorStatus{Name: t.Name, Mirror: *t.Mirror}
 	for _, p := range t.Partitions {
 		if !t.Mirror.ReadOnly() && int(p.Index) >= len(t.Mirror.Ends) {
 			break // The partition was added after the promotion.
 		}
 		r, ok := all.of(t, p.Index)
 		if !ok {
-			r = report{Copied: -1, Progress: metadata.Progress{Waits: "no leader in this cluster reports on it"}}
+			r = report{Copied: -1, Progress: adminapi.Progress{Waits: "no leader in this cluster reports on it"}}
 		}
 		if withPartitions {
-			listed := metadata.MirrorPartition{Index: p.Index, End: r.Copied, Progress: r.Progress}
+			listed := adminapi.MirrorPartition{Index: p.Index, End: r.Copied, Progress: r.Progress}
 			st.Partitions = append(st.Partitions, listed)
 		}
 		r.Failure = aboutPartition(p.Index, r.Failure)
@@ -94,7 +95,7 @@ func aboutPartition(index int32, reason string) string {
 type Metrics struct {
 	Link string
 	// Progress and Failed are about the partitions that the node leads.
-	metadata.Progress
+	adminapi.Progress
 	Failed int
 	// Problems is 0 on all nodes but the controller's.
 	Problems int

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
@@ -24,17 +25,17 @@ type verifier struct {
 	p      *partition.Partition
 	source *source
 	leader leader // the partition at the source
-	found  metadata.Compared
+	found  adminapi.Compared
 }
 
 // compare compares a partition that this node leads with its source, for about a Tick. With an error
 // it returns what it has found until then.
-func (s *Service) compare(ctx context.Context, cmd *metadata.LinkCommand) (metadata.Compared, error) {
+func (s *Service) compare(ctx context.Context, cmd *adminapi.LinkCommand) (adminapi.Compared, error) {
 	name := cmp.Or(cmd.Topics...)
 	t := s.Image().Topics.At(name)
 	p, ok := s.Partitions.Lookup(name, cmd.Partition)
 	if !ok || t == nil || t.Mirror == nil {
-		return metadata.Compared{}, partition.ErrUnknownPartition
+		return adminapi.Compared{}, partition.ErrUnknownPartition
 	}
 	v := &verifier{Service: s, topic: t, p: p, source: s.newSource(cmd.Name, t.Mirror.Cluster)}
 	defer v.source.close()

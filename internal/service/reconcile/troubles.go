@@ -4,12 +4,13 @@ import (
 	"errors"
 	"io/fs"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
 
 // WhyClosed returns why this node could not open its replica of a partition, and no cause if it
 // could, or has none.
-func (r *Reconciler) WhyClosed(p *metadata.Partition) (cause metadata.Cause, detail string) {
+func (r *Reconciler) WhyClosed(p *metadata.Partition) (cause adminapi.Cause, detail string) {
 	replica, held := p.Held(r.cfg.Node, r.cfg.Dir)
 	r.replicas.mu.Lock()
 	defer r.replicas.mu.Unlock()
@@ -17,12 +18,12 @@ func (r *Reconciler) WhyClosed(p *metadata.Partition) (cause metadata.Cause, det
 	case !held || f == nil:
 		return "", ""
 	case errors.Is(f.err, errMemory):
-		return metadata.NoMemory, ""
+		return adminapi.NoMemory, ""
 	case errors.Is(f.err, fs.ErrPermission):
-		return metadata.Forbidden, f.err.Error()
+		return adminapi.Forbidden, f.err.Error()
 	case beyondRepair(f.err):
-		return metadata.Fenced, f.err.Error()
+		return adminapi.Fenced, f.err.Error()
 	default:
-		return metadata.Unopened, f.err.Error()
+		return adminapi.Unopened, f.err.Error()
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/raft/transport"
@@ -19,7 +20,7 @@ import (
 // partitions by topic. nil stands for all, but then no partition continues without a surviving log.
 func (s *Service) Elect(
 	ctx context.Context, named map[string][]int32, execute bool,
-) ([]metadata.UncleanElection, error) {
+) ([]adminapi.UncleanElection, error) {
 	img, err := s.cfg.Controller.Read(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("the cluster's metadata can't be read; "+
@@ -42,7 +43,7 @@ func (s *Service) Elect(
 
 // election is the recovery of one partition, as an operator has asked for it.
 type election struct {
-	result    metadata.UncleanElection
+	result    adminapi.UncleanElection
 	raftGroup uint64
 	// number is that of the recovery whose end is awaited.
 	number uint64
@@ -50,8 +51,8 @@ type election struct {
 	step *controller.RecoveryStep
 }
 
-func resultsOf(elections []*election) []metadata.UncleanElection {
-	var results []metadata.UncleanElection
+func resultsOf(elections []*election) []adminapi.UncleanElection {
+	var results []adminapi.UncleanElection
 	for _, e := range elections {
 		results = append(results, e.result)
 	}
@@ -150,7 +151,7 @@ func planElection(s survey, rules electionRules) (*election, error) {
 		}
 	}
 	empty := s.best.Replica == 0
-	e := &election{raftGroup: p.Group, number: p.Recovery.Number, result: metadata.UncleanElection{
+	e := &election{raftGroup: p.Group, number: p.Recovery.Number, result: adminapi.UncleanElection{
 		Topic:     s.ref.Topic.Name,
 		Partition: p.Index,
 		Node:      s.node,

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
@@ -44,7 +45,7 @@ func TestMessagesKeepTheirReleasedJSON(t *testing.T) {
 			Verdicts: []txn.Verdict{txn.Torn, txn.Abort, txn.Commit, txn.Leave},
 		}},
 		"identity": bootstrap.Recovery{From: 1, Keep: []bootstrap.Founder{{Node: 2, Dir: id}}},
-		"election": metadata.UncleanAnswer{Error: "e", Partitions: []metadata.UncleanElection{{
+		"election": adminapi.UncleanAnswer{Error: "e", Partitions: []adminapi.UncleanElection{{
 			Topic: "t", Partition: 1, Node: 2, Empty: true, Lost: []int32{3}, End: 4, Torn: 5, Done: true, Skipped: true,
 		}}},
 	}

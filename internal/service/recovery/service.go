@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/gossip"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -44,7 +45,7 @@ type Config struct {
 	// Reconciled returns once the node's replicas are as the image at an index says.
 	Reconciled func(ctx context.Context, index uint64) error
 	// WhyClosed says why the node could not open its replica of a partition.
-	WhyClosed func(*metadata.Partition) (cause metadata.Cause, detail string)
+	WhyClosed func(*metadata.Partition) (cause adminapi.Cause, detail string)
 }
 
 // Service is a node's part in recoveries. It is safe for concurrent use.

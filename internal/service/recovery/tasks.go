@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/txn"
@@ -116,7 +117,7 @@ func (s *Service) mayBeSound(img *metadata.Image, raftGroup uint64) bool {
 		return false
 	}
 	cause, _ := s.cfg.WhyClosed(ref.Partition)
-	return cause != "" && cause != metadata.Fenced
+	return cause != "" && cause != adminapi.Fenced
 }
 
 // reportLog does taskSurvey.

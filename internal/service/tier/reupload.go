@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
@@ -84,7 +85,7 @@ func (j *job) lossError(g gaps) error {
 	}
 	err := fmt.Errorf("%s in %s, with %d of the offsets %d to %d: bring them back, "+
 		"or run `chronik topic trim %s --partition %d --before %d --execute`",
-		objformat.Lost, j.t.Folder(), g.lost, g.from, g.lostTo-1, j.p.Topic(), j.p.Index(), g.lostTo)
+		adminapi.ObjectsMissing, j.t.Folder(), g.lost, g.from, g.lostTo-1, j.p.Topic(), j.p.Index(), g.lostTo)
 	if intact := g.lostTo - j.p.LogStart() - g.lost; intact > 0 {
 		err = fmt.Errorf("%w, which ALSO DELETES the intact records at %d earlier offsets: "+
 			"save those first with chronik consume", err, intact)

@@ -5,15 +5,15 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
-	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
 // Usage returns the figures of the partitions that are led here, as far as q asks for them.
-func (s *Service) Usage(q objformat.Query) objformat.Usage {
-	u := objformat.Usage{Topic: q.Topic}
+func (s *Service) Usage(q adminapi.BucketQuery) adminapi.BucketUsage {
+	u := adminapi.BucketUsage{Topic: q.Topic}
 	if err := cmp.Or(s.BucketState().Err, s.Cache.Failure(2*s.Check)); isFault(err) {
 		u.Problems = []string{fmt.Sprintf("node %d: %v", s.Node, err)}
 	}
@@ -27,9 +27,9 @@ func (s *Service) Usage(q objformat.Query) objformat.Usage {
 }
 
 // usageOf returns the figures of one partition.
-func (s *Service) usageOf(p *partition.Partition) objformat.Usage {
+func (s *Service) usageOf(p *partition.Partition) adminapi.BucketUsage {
 	t := p.Tier()
-	u := objformat.Usage{InBucket: t.List().Bytes(), OnlyLocal: bytesFrom(t, t.List().End)}
+	u := adminapi.BucketUsage{InBucket: t.List().Bytes(), OnlyLocal: bytesFrom(t, t.List().End)}
 	if t.Restoring() {
 		u.Restoring = 1
 	} else if t.Config().Tiering.Enabled {
@@ -44,7 +44,7 @@ func (s *Service) usageOf(p *partition.Partition) objformat.Usage {
 }
 
 // report adds the job's delay and failures to the figures of its partition. The caller holds Service.mu.
-func (j *job) report(u *objformat.Usage) {
+func (j *job) report(u *adminapi.BucketUsage) {
 	if !j.dueSince.IsZero() {
 		u.Overdue = int64(j.s.Clock.Now().Sub(j.dueSince) / time.Second)
 	}

@@ -1,18 +1,17 @@
 package clients
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/sim/checks"
-	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
 // Execute sends any node a command about backups, once.
-func (c *Client) Execute(o objformat.Command) error {
+func (c *Client) Execute(o adminapi.BucketCommand) error {
 	k := c.AnyNode()
 	if k == nil {
 		return errRefused
@@ -20,14 +19,12 @@ func (c *Client) Execute(o objformat.Command) error {
 	defer k.Close()
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.SetVersion(1)
-	text, _ := json.Marshal(o)
-	req.UnknownTags.Set(objformat.Tag, text)
+	adminapi.Put(&req.UnknownTags, adminapi.BucketTag, o)
 	resp, err := k.Ask(req, nil)
 	if err != nil {
 		return err
 	}
-	var result objformat.Result
-	resp.(*kmsg.IncrementalAlterConfigsResponse).UnknownTags.Each(func(_ uint32, text []byte) { err = json.Unmarshal(text, &result) })
+	result, err := adminapi.Get[adminapi.BucketResult](&resp.(*kmsg.IncrementalAlterConfigsResponse).UnknownTags, adminapi.BucketTag)
 	if result.Error != "" {
 		return errors.New(result.Error)
 	}
@@ -44,9 +41,9 @@ func StartBackups(w *Load, b *checks.Bucket) {
 			for _, p := range w.Partitions {
 				b.Ordered[name][p] = p.AckedEnd
 			}
-			_ = c.Execute(objformat.Command{Create: name}) // The checks go by the bucket.
+			_ = c.Execute(adminapi.BucketCommand{Create: name}) // The checks go by the bucket.
 			if c.Rand.IntN(2) == 0 {
-				_ = c.Execute(objformat.Command{Delete: fmt.Sprint("b", c.Rand.IntN(n+1))})
+				_ = c.Execute(adminapi.BucketCommand{Delete: fmt.Sprint("b", c.Rand.IntN(n+1))})
 			}
 		}
 	})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/schema/registry"
 	"github.com/chronik-go/chronik/internal/sim/checks"
@@ -126,7 +127,7 @@ func (l *LedgerLoad) registerSchema(c *Client) bool {
 // reports whether all partitions have leaders then.
 func (c *Client) ElectUnclean(img *metadata.Image) bool {
 	req := &kmsg.ElectLeadersRequest{Version: 2, ElectionType: 1, TimeoutMillis: 10_000}
-	req.UnknownTags.Set(metadata.UncleanTag, []byte{1})
+	req.UnknownTags.Set(adminapi.UncleanTag, []byte{adminapi.UncleanExecute})
 	for _, ref := range checks.PartitionsOf(img) {
 		req.Topics = append(req.Topics, kmsg.ElectLeadersRequestTopic{Topic: ref.Topic.Name, Partitions: []int32{ref.Partition.Index}})
 	}
@@ -136,7 +137,7 @@ func (c *Client) ElectUnclean(img *metadata.Image) bool {
 	}
 	defer k.Close()
 	resp, err := k.askWithin(10*time.Second, req, nil)
-	var answer metadata.UncleanAnswer
+	var answer adminapi.UncleanAnswer
 	if err == nil {
 		resp.(*kmsg.ElectLeadersResponse).UnknownTags.Each(func(_ uint32, b []byte) { err = json.Unmarshal(b, &answer) })
 	}

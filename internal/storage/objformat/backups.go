@@ -181,3 +181,13 @@ func Parallel(clk clock.Clock, n, most int, do func(i int) error) error {
 	g.Wait()
 	return cmp.Or(errs...)
 }
+
+// LastDone returns the latest complete backup of those in a listing.
+func LastDone(all []Backup) (b Backup, ok bool) {
+	for _, b := range slices.Backward(all) {
+		if b.State == Done {
+			return b, true
+		}
+	}
+	return b, false
+}

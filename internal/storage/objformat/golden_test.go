@@ -2,7 +2,6 @@ package objformat
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"strings"
@@ -78,24 +77,4 @@ func TestDocumentsKeepTheirKeysAndBytes(t *testing.T) {
 	fmt.Fprintln(&got, "==", folder.Key(object.Name()))
 	fmt.Fprintln(&got, "==", folder.Key(summary(list.Objects).Name()))
 	requireGolden(t, "documents.golden", got.String())
-}
-
-func TestTheMessagesOfToolsKeepTheirJSON(t *testing.T) {
-	backup := Backup{Name: "b", Began: time.UnixMilli(6).UTC(), State: Done, Bytes: 7, Kept: true, Note: "n"}
-	usage := Usage{InBucket: 1, OnlyLocal: 2, Waiting: 3, Overdue: 4, Restoring: 5, Problems: []string{"p"}}
-	var got strings.Builder
-	for _, v := range []any{
-		Tag,
-		Command{},
-		Command{Create: "c", Delete: "d", Restore: "r", From: "f", As: "a", Configs: map[string]string{"k": "v"}},
-		Result{},
-		Result{Error: "e"},
-		Status{},
-		Status{Usage: usage, Backups: []Backup{backup}, Unlisted: "u", Interval: 8},
-	} {
-		if err := json.NewEncoder(&got).Encode(v); err != nil {
-			t.Fatal(err)
-		}
-	}
-	requireGolden(t, "messages.golden", got.String())
 }

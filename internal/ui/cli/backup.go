@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/storage/objstore"
@@ -32,7 +33,7 @@ func backupCommand() *cobra.Command {
 
 // executeAndWait sends the cluster a command. It then calls done until that says so, or has failed for twice
 // --timeout.
-func (o *options) executeAndWait(cmd *cobra.Command, what objformat.Command, done func(context.Context, *session) (bool, error)) error {
+func (o *options) executeAndWait(cmd *cobra.Command, what adminapi.BucketCommand, done func(context.Context, *session) (bool, error)) error {
 	s, ctx, end, err := o.open(cmd, true, kgo.RequestTimeoutOverhead(min(max(o.timeout, 10*time.Second), 15*time.Minute)))
 	if err != nil {
 		return err
@@ -65,7 +66,7 @@ func backupCreate(o *options) *cobra.Command {
 			if err := objformat.CheckBackupName(args[0]); err != nil {
 				return err
 			}
-			return o.executeAndWait(cmd, objformat.Command{Create: args[0]}, func(ctx context.Context, s *session) (bool, error) {
+			return o.executeAndWait(cmd, adminapi.BucketCommand{Create: args[0]}, func(ctx context.Context, s *session) (bool, error) {
 				if !wait {
 					fmt.Fprintf(s.errs, "backup %s has begun; chronik backup list shows when it is done\n", args[0])
 					return true, nil
@@ -228,7 +229,7 @@ func backupDelete(o *options) *cobra.Command {
 				fmt.Fprintf(s.errs, "backup %s would be deleted\n", args[0])
 				return errNotExecuted
 			}
-			err := s.Execute(ctx, objformat.Command{Delete: args[0]})
+			err := s.Execute(ctx, adminapi.BucketCommand{Delete: args[0]})
 			if err == nil {
 				fmt.Fprintf(s.errs, "%s deleted\n", args[0])
 			}
@@ -239,7 +240,7 @@ func backupDelete(o *options) *cobra.Command {
 }
 
 func topicRestore(o *options) *cobra.Command {
-	var what objformat.Command
+	var what adminapi.BucketCommand
 	var configs []string
 	var wait bool
 	cmd := &cobra.Command{Use: "restore TOPIC", Short: "Bring a topic back from a backup, or a tiered one that was deleted in the last seven days", Args: cobra.ExactArgs(1),

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -12,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
 // withUnclean adds --unclean and its flags to `cluster elect`.
@@ -49,12 +48,14 @@ func withUnclean(o *options, cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-func electUnclean(ctx context.Context, s *session, topics []string, partitions []int32, execute bool) (answer metadata.UncleanAnswer, err error) {
+func electUnclean(ctx context.Context, s *session, topics []string, partitions []int32, execute bool) (answer adminapi.UncleanAnswer, err error) {
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.ElectionType, req.TimeoutMillis = 1, int32(min(s.timeout.Milliseconds(), math.MaxInt32))
-	if req.UnknownTags.Set(metadata.UncleanTag, []byte{0}); execute {
-		req.UnknownTags.Set(metadata.UncleanTag, []byte{1})
+	mode := adminapi.UncleanPlan
+	if execute {
+		mode = adminapi.UncleanExecute
 	}
+	req.UnknownTags.Set(adminapi.UncleanTag, []byte{mode})
 	if len(topics) > 0 {
 		all, err := s.Admin.ListTopicsWithInternal(ctx, topics...)
 		if err != nil {
@@ -93,21 +94,19 @@ func electUnclean(ctx context.Context, s *session, topics []string, partitions [
 	return answer, err
 }
 
-func askUnclean(ctx context.Context, to kmsg.Requestor, req *kmsg.ElectLeadersRequest) (answer metadata.UncleanAnswer, err error) {
+func askUnclean(ctx context.Context, to kmsg.Requestor, req *kmsg.ElectLeadersRequest) (answer adminapi.UncleanAnswer, err error) {
 	resp, err := req.RequestWith(ctx, to)
 	if err != nil {
 		return answer, err
 	}
-	err = cmp.Or(kerr.ErrorForCode(resp.ErrorCode), errors.New("the cluster's release does not know --unclean: upgrade all nodes"))
-	resp.UnknownTags.Each(func(tag uint32, b []byte) {
-		if tag == metadata.UncleanTag {
-			err = json.Unmarshal(b, &answer)
-		}
-	})
+	answer, err = adminapi.Get[adminapi.UncleanAnswer](&resp.UnknownTags, adminapi.UncleanTag)
+	if errors.Is(err, adminapi.ErrAbsent) {
+		err = cmp.Or(kerr.ErrorForCode(resp.ErrorCode), errors.New("the cluster's release does not know --unclean: upgrade all nodes"))
+	}
 	return answer, err
 }
 
-func showUnclean(s *session, answer metadata.UncleanAnswer, execute bool) (err error) {
+func showUnclean(s *session, answer adminapi.UncleanAnswer, execute bool) (err error) {
 	var rows [][]string
 	for _, e := range answer.Partitions {
 		result := fmt.Sprintf("keeps at least the records below offset %d", e.End)
@@ -134,7 +133,7 @@ func showUnclean(s *session, answer metadata.UncleanAnswer, execute bool) (err e
 		s.note("records that only the replicas under GIVES-UP have are lost for good, also if their nodes return")
 		err = errors.Join(err, errNotExecuted)
 	}
-	return errors.Join(s.print(append([]metadata.UncleanElection{}, answer.Partitions...), func() {
+	return errors.Join(s.print(append([]adminapi.UncleanElection{}, answer.Partitions...), func() {
 		if len(rows) > 0 {
 			s.table("TOPIC PARTITION NODE GIVES-UP RESULT", rows)
 		}

@@ -6,10 +6,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-const uncleanTag = metadata.UncleanTag
+const uncleanTag = adminapi.UncleanTag
 
 // The node that has died with the order may be the survivor. A second order would give it up.
 func TestAnUncleanElectionIsOrderedOnlyOnce(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
@@ -29,7 +30,7 @@ const sourceTime = 30 * time.Second
 
 // linkAction returns the function of a command whose arguments are a link and topics. Its work has no
 // time limit as a whole.
-func (o *options) linkAction(what *metadata.LinkCommand, work func(context.Context, *session) error) func(*cobra.Command, []string) error {
+func (o *options) linkAction(what *adminapi.LinkCommand, work func(context.Context, *session) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		what.Verb, what.Name, what.Topics = cmd.Name(), args[0], slices.Compact(slices.Sorted(slices.Values(args[1:])))
 		if cmd.Flag("all") != nil && what.All == (len(what.Topics) > 0) {
@@ -47,7 +48,7 @@ func (o *options) linkAction(what *metadata.LinkCommand, work func(context.Conte
 	}
 }
 
-func sendLinkCommand(ctx context.Context, s *session, what metadata.LinkCommand) (*metadata.LinkResult, error) {
+func sendLinkCommand(ctx context.Context, s *session, what adminapi.LinkCommand) (*adminapi.LinkResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout+sourceTime)
 	defer cancel()
 	result, err := s.ExecuteLinkCommand(ctx, what)
@@ -58,7 +59,7 @@ func sendLinkCommand(ctx context.Context, s *session, what metadata.LinkCommand)
 }
 
 // executeAndPrint sends a command, and prints the topics that it concerns.
-func executeAndPrint(what *metadata.LinkCommand, done string) func(context.Context, *session) error {
+func executeAndPrint(what *adminapi.LinkCommand, done string) func(context.Context, *session) error {
 	return func(ctx context.Context, s *session) error {
 		result, err := sendLinkCommand(ctx, s, *what)
 		if err != nil {
@@ -86,13 +87,13 @@ func executeAndPrint(what *metadata.LinkCommand, done string) func(context.Conte
 	}
 }
 
-func executeFlag(cmd *cobra.Command, what *metadata.LinkCommand) *cobra.Command {
+func executeFlag(cmd *cobra.Command, what *adminapi.LinkCommand) *cobra.Command {
 	cmd.Flags().BoolVar(&what.Execute, "execute", false, "make the change; without it, only check and show it")
 	return cmd
 }
 
 func linkCreate(o *options) *cobra.Command {
-	var what metadata.LinkCommand
+	var what adminapi.LinkCommand
 	var rate string
 	cmd := &cobra.Command{Use: "create NAME", Short: "Begin to copy the cluster that NAME.properties in the nodes' --links-dir names, or replace a link's settings", Args: cobra.ExactArgs(1),
 		PreRunE: func(*cobra.Command, []string) (err error) {
@@ -112,18 +113,18 @@ func linkCreate(o *options) *cobra.Command {
 }
 
 func linkSwitch(o *options, verb, short string) *cobra.Command {
-	what := metadata.LinkCommand{Execute: true}
+	what := adminapi.LinkCommand{Execute: true}
 	return &cobra.Command{Use: verb + " NAME", Short: short, Args: cobra.ExactArgs(1), RunE: o.linkAction(&what, executeAndPrint(&what, verb+"d"))}
 }
 
 func linkDelete(o *options) *cobra.Command {
-	var what metadata.LinkCommand
+	var what adminapi.LinkCommand
 	return executeFlag(&cobra.Command{Use: "delete NAME", Short: "Delete a link without mirrors; its promoted topics and its ACLs stay", Args: cobra.ExactArgs(1),
 		RunE: o.linkAction(&what, executeAndPrint(&what, "deleted"))}, &what)
 }
 
 func linkAdopt(o *options) *cobra.Command {
-	var what metadata.LinkCommand
+	var what adminapi.LinkCommand
 	cmd := &cobra.Command{Use: "adopt NAME [TOPIC...]", Short: "Make topics mirrors of their promoted copies, without copying their records again", Args: cobra.MinimumNArgs(1),
 		RunE: o.linkAction(&what, executeAndPrint(&what, "copies these topics, which are read-only here"))}
 	cmd.Flags().BoolVar(&what.All, "all", false, "all topics of which the source has a promoted copy")

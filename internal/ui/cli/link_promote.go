@@ -11,13 +11,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 func linkPromote(o *options) *cobra.Command {
-	var what metadata.LinkCommand
+	var what adminapi.LinkCommand
 	cmd := &cobra.Command{Use: "promote NAME [TOPIC...]", Short: "Make mirrors writable, once they have all records and offsets of their stopped source", Args: cobra.MinimumNArgs(1),
 		PreRunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flag("skip").Changed && !what.Force {
@@ -52,7 +53,7 @@ func describeLink(ctx context.Context, s *session, name string, topics []string)
 		return client.Link{}, err
 	}
 	l := links[0]
-	l.Mirrors = slices.DeleteFunc(l.Mirrors, func(m metadata.MirrorStatus) bool {
+	l.Mirrors = slices.DeleteFunc(l.Mirrors, func(m adminapi.MirrorStatus) bool {
 		_, named := slices.BinarySearch(topics, m.Name)
 		return !named && len(topics) > 0
 	})
@@ -64,7 +65,7 @@ func describeLink(ctx context.Context, s *session, name string, topics []string)
 	return l, nil
 }
 
-func promote(ctx context.Context, s *session, what metadata.LinkCommand) error {
+func promote(ctx context.Context, s *session, what adminapi.LinkCommand) error {
 	result, err := sendLinkCommand(ctx, s, what)
 	if err != nil {
 		return err
@@ -74,7 +75,7 @@ func promote(ctx context.Context, s *session, what metadata.LinkCommand) error {
 		versions[t.Name] = t.Version
 	}
 	names := slices.Sorted(maps.Keys(versions))
-	underWay := func(m metadata.MirrorStatus) bool {
+	underWay := func(m adminapi.MirrorStatus) bool {
 		return m.Version < versions[m.Name] || m.Stage == metadata.Draining || m.Stage == metadata.Promoting
 	}
 	for began := time.Now(); ; {
@@ -97,7 +98,7 @@ func promote(ctx context.Context, s *session, what metadata.LinkCommand) error {
 	}
 }
 
-func printPromotion(s *session, l client.Link, what metadata.LinkCommand) error {
+func printPromotion(s *session, l client.Link, what adminapi.LinkCommand) error {
 	err := s.print(l.Mirrors, func() {
 		if printMirrors(s, l); !what.Force {
 			return
@@ -122,7 +123,7 @@ func printPromotion(s *session, l client.Link, what metadata.LinkCommand) error 
 				err = errors.Join(err, fmt.Errorf("%s has failed, so only --force promotes it", m.Name))
 			}
 		}
-	} else if i := slices.IndexFunc(l.Mirrors, func(m metadata.MirrorStatus) bool { return m.ReadOnly() }); i >= 0 {
+	} else if i := slices.IndexFunc(l.Mirrors, func(m adminapi.MirrorStatus) bool { return m.ReadOnly() }); i >= 0 {
 		return fmt.Errorf("%s is still a mirror: %s", l.Mirrors[i].Name, l.Mirrors[i].Note)
 	}
 	return err

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
@@ -36,7 +36,7 @@ func (t comparedTopic) verdict(state string) error {
 }
 
 func linkVerify(o *options) *cobra.Command {
-	var what metadata.LinkCommand
+	var what adminapi.LinkCommand
 	return &cobra.Command{Use: "verify NAME [TOPIC...]", Short: "Compare each copied record with the source's", Args: cobra.MinimumNArgs(1),
 		Long: "Compare each copied record with the source's: offset, key, value, headers, time, and whether it was aborted. The nodes read both sides, up to the first open transaction. " +
 			"Each side compacts by itself, so records that only one side of a compacted topic has are just counted.",
@@ -63,7 +63,7 @@ func linkVerify(o *options) *cobra.Command {
 		})}
 }
 
-func compareTopic(ctx context.Context, s *session, what metadata.LinkCommand, m metadata.MirrorStatus) (comparedTopic, error) {
+func compareTopic(ctx context.Context, s *session, what adminapi.LinkCommand, m adminapi.MirrorStatus) (comparedTopic, error) {
 	var mu sync.Mutex
 	t := comparedTopic{Topic: m.Name}
 	if !m.ReadOnly() {
@@ -73,7 +73,7 @@ func compareTopic(ctx context.Context, s *session, what metadata.LinkCommand, m 
 		step := what
 		step.Topics, step.Partition = []string{m.Name}, int32(i)
 		for end := int64(math.MaxInt64); step.From < end; {
-			result, err := insist(ctx, s, func() (*metadata.LinkResult, error) { return sendLinkCommand(ctx, s, step) })
+			result, err := insist(ctx, s, func() (*adminapi.LinkResult, error) { return sendLinkCommand(ctx, s, step) })
 			if err != nil {
 				return fmt.Errorf("%s-%d: %w", m.Name, i, err)
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
 // Principal reads the name of a user, or a whole principal.
@@ -202,7 +203,7 @@ func salted(user, password string, m auth.Mechanism) (kmsg.AlterUserSCRAMCredent
 }
 
 func (s *Cluster) alterUsers(ctx context.Context, req *kmsg.AlterUserSCRAMCredentialsRequest) error {
-	req.UnknownTags.Set(auth.SuperOnlyTag, nil)
+	req.UnknownTags.Set(adminapi.SuperOnlyTag, nil)
 	resp, err := req.RequestWith(ctx, s.Client)
 	if err != nil {
 		return err

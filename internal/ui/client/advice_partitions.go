@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
 // affected are partitions with the same problem, and the nodes that cause it.
@@ -78,12 +78,12 @@ func without(nodes, except []int32) []int32 {
 // nothing comes first.
 func (o *Overview) outage(topic string, p *kmsg.MetadataResponseTopicPartition) (outage, []int32) {
 	v, m := o.voteless(topic, p.Partition, p.Replicas), o.move(topic, p.Partition)
-	says := func(cause metadata.Cause) bool {
+	says := func(cause adminapi.Cause) bool {
 		return slices.ContainsFunc(p.Replicas, func(id int32) bool { return o.troubles.causes[replicaOn{id, topic, p.Partition}] == cause })
 	}
 	majority := hasMajority(p.Replicas, m, v.all())
 	switch {
-	case len(v.all()) == 0, majority && !says(metadata.NeedsAllVotes):
+	case len(v.all()) == 0, majority && !says(adminapi.NeedsAllVotes):
 		return electing, nil
 	case len(v.closed) > 0:
 		return replicasClosed, v.closed
@@ -116,7 +116,7 @@ func (o *Overview) grows(topic string, p *kmsg.MetadataResponseTopicPartition) b
 	if len(p.Replicas)-len(m.Adding) >= 3 {
 		return false
 	}
-	return len(p.Replicas)-len(m.Removing) >= 3 || o.troubles.causes[replicaOn{p.Leader, topic, p.Partition}] == metadata.Regrowing && len(o.takers()) >= 3
+	return len(p.Replicas)-len(m.Removing) >= 3 || o.troubles.causes[replicaOn{p.Leader, topic, p.Partition}] == adminapi.Regrowing && len(o.takers()) >= 3
 }
 
 // takers returns the nodes that can get replicas.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
 // twoDown returns a cluster in which topic a is on node 4 alone, and b on node 5. Both are down.
@@ -18,7 +18,7 @@ func twoDown() *Overview {
 	return &Overview{
 		nodes:    []*Node{{ID: 1, Up: true}, {ID: 2, Up: true}, {ID: 3, Up: true}, {ID: 4, Replicas: 1}, {ID: 5, Replicas: 1}},
 		topics:   []kmsg.MetadataResponseTopic{on("a", 4), on("b", 5)},
-		troubles: troubles{byNode: map[int32][]metadata.Trouble{1: nil, 2: nil, 3: nil}},
+		troubles: troubles{byNode: map[int32][]adminapi.Trouble{1: nil, 2: nil, 3: nil}},
 	}
 }
 

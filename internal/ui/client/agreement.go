@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 )
@@ -33,17 +33,16 @@ var compared = slices.Concat(config.AccessConfigs, config.SharedConfigs())
 func describeCluster() *kmsg.DescribeClusterRequest {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.EndpointType, req.IncludeFencedBrokers = 1, true
-	req.UnknownTags.Set(metadata.ListenerGapsTag, nil)
+	req.UnknownTags.Set(adminapi.ListenerGapsTag, nil)
 	return req
 }
 
 // addGaps takes an answer to describeCluster.
 func (a *agreement) addGaps(resp *kmsg.DescribeClusterResponse) {
-	resp.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == metadata.ListenerGapsTag {
-			a.gapsKnown = json.Unmarshal(value, &a.gaps) == nil
-		}
-	})
+	if gaps, err := adminapi.Get[[]metadata.ListenerGap](&resp.UnknownTags, adminapi.ListenerGapsTag); err == nil {
+		a.gaps = gaps
+		a.gapsKnown = true
+	}
 }
 
 // findGaps asks the nodes that have described their configs in turn, if the first answer has come

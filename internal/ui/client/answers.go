@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
 // Refusal combines the error of a response with the message that came with it.
@@ -47,14 +47,14 @@ type SuperOnly struct{ error }
 // Unwrap returns the refusal.
 func (s SuperOnly) Unwrap() error { return s.error }
 
-// changeAnswer is Answer for the result of a request with auth.SuperOnlyTag.
+// changeAnswer is Answer for the result of a request with adminapi.SuperOnlyTag.
 func changeAnswer(code int16, message *string, tags *kmsg.Tags) error {
 	refusal := Answer(code, message)
 	if refusal == nil {
 		return nil
 	}
-	only, err := readTagged[bool](tags, auth.SuperOnlyTag, errUntagged)
-	if err == nil && *only || err != nil && message != nil && superOnlyIn(*message) {
+	only, err := adminapi.Get[bool](tags, adminapi.SuperOnlyTag)
+	if err == nil && only || err != nil && message != nil && superOnlyIn(*message) {
 		return SuperOnly{refusal}
 	}
 	return refusal

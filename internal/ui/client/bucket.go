@@ -2,40 +2,39 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
 // Bucket is the state of a cluster's tiered storage and backups.
-type Bucket struct{ objformat.Status }
+type Bucket struct{ adminapi.BucketStatus }
 
 // ErrNoBucket is the answer of a cluster that does not describe a bucket.
 var ErrNoBucket = errors.New("the cluster has no bucket, or you may not describe the cluster: start all nodes with --remote-url")
 
 // DescribeBucket asks the cluster about its bucket.
 func (s *Cluster) DescribeBucket(ctx context.Context) (*Bucket, error) {
-	return describeTagged[Bucket](ctx, s, objformat.Tag, nil, ErrNoBucket)
+	return describeTagged[Bucket](ctx, s, adminapi.BucketTag, nil, ErrNoBucket)
 }
 
 // DescribeTopicInBucket is DescribeBucket with the problems of only one topic, and of the nodes.
-func (s *Cluster) DescribeTopicInBucket(ctx context.Context, topic string) (objformat.Usage, error) {
-	q := objformat.Query{Topic: topic}
-	query, _ := json.Marshal(q) // a text can't fail
-	st, err := describeTagged[objformat.Status](ctx, s, objformat.Tag, query, ErrNoBucket)
+func (s *Cluster) DescribeTopicInBucket(ctx context.Context, topic string) (adminapi.BucketUsage, error) {
+	q := adminapi.BucketQuery{Topic: topic}
+	st, err := describeTagged[adminapi.BucketStatus](ctx, s, adminapi.BucketTag, q, ErrNoBucket)
 	if err != nil {
-		return objformat.Usage{}, err
+		return adminapi.BucketUsage{}, err
 	}
 	return st.Answering(q), nil
 }
 
 // Execute has the cluster begin or delete a backup, or restore a topic.
-func (s *Cluster) Execute(ctx context.Context, o objformat.Command) error {
-	result, err := orderTagged[objformat.Result](ctx, s, objformat.Tag, o, ErrNoBucket)
+func (s *Cluster) Execute(ctx context.Context, cmd adminapi.BucketCommand) error {
+	result, err := executeTagged[adminapi.BucketResult](ctx, s, adminapi.BucketTag, cmd, ErrNoBucket)
 	if err == nil && result.Error != "" {
 		err = errors.New(result.Error)
 	}

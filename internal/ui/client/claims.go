@@ -2,34 +2,32 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
 // claims are the nodes that wait with a new data directory.
-type claims []metadata.Claim
+type claims []adminapi.Claim
 
 // claimsIn returns the claims in an answer. Kafka and earlier releases send none.
-func claimsIn(resp *kmsg.DescribeQuorumResponse) (all claims) {
-	resp.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == metadata.ClaimsTag && json.Unmarshal(value, &all) != nil {
-			all = nil
-		}
-	})
+func claimsIn(resp *kmsg.DescribeQuorumResponse) claims {
+	all, err := adminapi.Get[claims](&resp.UnknownTags, adminapi.ClaimsTag)
+	if err != nil {
+		return nil
+	}
 	return all
 }
 
 // Claim returns why a node waits with a new data directory, if it does. It adds the node's
 // partitions without a leader, as far as the user may describe them.
-func (o *Overview) Claim(node int32) (_ metadata.Claim, waits bool) {
-	i := slices.IndexFunc(o.claims, func(c metadata.Claim) bool { return c.Node == node })
+func (o *Overview) Claim(node int32) (_ adminapi.Claim, waits bool) {
+	i := slices.IndexFunc(o.claims, func(c adminapi.Claim) bool { return c.Node == node })
 	if i < 0 {
-		return metadata.Claim{}, false
+		return adminapi.Claim{}, false
 	}
 	var names Named
 	for k := range o.topics {
@@ -48,7 +46,7 @@ func (o *Overview) Claim(node int32) (_ metadata.Claim, waits bool) {
 }
 
 // judgeClaim adds the finding about a node that waits.
-func judgeClaim(j *judge, c metadata.Claim) {
+func judgeClaim(j *judge, c adminapi.Claim) {
 	do := remedy{advice: "If the old disk is only unmounted, stop the node and mount it. Start all other nodes.", step: ShowNodes}
 	if c.Needed > 0 {
 		do.advice += " If the disk is lost and this stays, give it up, with the records that only it had:"
@@ -62,7 +60,7 @@ func judgeClaim(j *judge, c metadata.Claim) {
 func (s *Cluster) AbandonDisk(ctx context.Context, node int32) error {
 	req := kmsg.NewPtrUnregisterBrokerRequest()
 	req.BrokerID = node
-	req.UnknownTags.Set(metadata.AbandonTag, nil)
+	req.UnknownTags.Set(adminapi.AbandonTag, nil)
 	resp, err := req.RequestWith(ctx, s.Client)
 	if err != nil {
 		return err

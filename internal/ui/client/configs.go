@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -200,7 +200,7 @@ func (s *Cluster) AlterOrCheck(ctx context.Context, kind kmsg.ConfigResourceType
 	for _, name := range names {
 		r := kmsg.NewIncrementalAlterConfigsRequestResource()
 		r.ResourceType, r.ResourceName = kind, name
-		r.UnknownTags.Set(auth.SuperOnlyTag, nil)
+		r.UnknownTags.Set(adminapi.SuperOnlyTag, nil)
 		for _, op := range ops {
 			c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
 			c.Name, c.Op, c.Value = op.Name, kmsg.IncrementalAlterConfigOp(op.Op), op.Value

@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
@@ -20,7 +18,7 @@ func (o *Overview) damage() string {
 	for _, n := range o.nodes {
 		for _, t := range o.held[n.ID] {
 			for _, p := range t.Partitions {
-				if hasDamagedTag(&p.UnknownTags) && o.topic(t.Topic) != nil {
+				if adminapi.Has(&p.UnknownTags, adminapi.DamagedTag) && o.topic(t.Topic) != nil {
 					replicas = append(replicas, fmt.Sprintf("%s on node %d", PartitionName(t.Topic, p.Partition), n.ID))
 				}
 			}
@@ -40,7 +38,7 @@ func (o *Overview) lastSound(node int32) (names Named) {
 	for _, n := range o.nodes {
 		for _, t := range o.held[n.ID] {
 			for _, p := range t.Partitions {
-				if hasDamagedTag(&p.UnknownTags) {
+				if adminapi.Has(&p.UnknownTags, adminapi.DamagedTag) {
 					of := record.TopicPartition{Topic: t.Topic, Partition: p.Partition}
 					damaged[of] = append(damaged[of], n.ID)
 				}
@@ -66,9 +64,4 @@ func (o *Overview) lastSound(node int32) (names Named) {
 		}
 	}
 	return names
-}
-
-func hasDamagedTag(tags *kmsg.Tags) (found bool) {
-	tags.Each(func(tag uint32, _ []byte) { found = found || tag == metadata.DamagedTag })
-	return found
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
@@ -40,12 +40,12 @@ func TestTheLastSoundReplicaStaysForTheRepair(t *testing.T) {
 			}
 			held := make([]kmsg.DescribeLogDirsResponseDirTopicPartition, 1)
 			if r.damaged {
-				held[0].UnknownTags.Set(metadata.DamagedTag, nil)
+				held[0].UnknownTags.Set(adminapi.DamagedTag, nil)
 			}
 			resp := &kmsg.DescribeLogDirsResponse{Dirs: []kmsg.DescribeLogDirsResponseDir{{
 				Topics: []kmsg.DescribeLogDirsResponseDirTopic{{Topic: of.Topic, Partitions: held}}}}}
 			if !r.oldRelease {
-				resp.UnknownTags.Set(metadata.DamagedTag, nil)
+				resp.UnknownTags.Set(adminapi.DamagedTag, nil)
 			}
 			answers = append(answers, kgo.ResponseShard{Meta: kgo.BrokerMetadata{NodeID: id}, Resp: resp})
 		}

@@ -2,22 +2,20 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
 // errNoLettersStatus stands for the answer of Kafka, or of a node of release 0.4.0.
 var errNoLettersStatus = errors.New("the node does not report on dead letters")
 
-func (s *Cluster) lettersStatus(ctx context.Context, q metadata.LettersQuery) (*metadata.LettersStatus, error) {
-	query, _ := json.Marshal(q) // texts can't fail
-	return describeTagged[metadata.LettersStatus](ctx, s, metadata.LettersTag, query, errNoLettersStatus)
+func (s *Cluster) lettersStatus(ctx context.Context, q adminapi.LettersQuery) (*adminapi.LettersStatus, error) {
+	return describeTagged[adminapi.LettersStatus](ctx, s, adminapi.LettersTag, q, errNoLettersStatus)
 }
 
 // addLetterStatuses adds a status to share groups for each topic whose dead letters can't be
@@ -30,7 +28,7 @@ func (s *Cluster) addLetterStatuses(ctx context.Context, groups []GroupDetail) {
 		}
 		jobs[g.Group] = slices.Compact(jobs[g.Group])
 	}
-	status, err := s.lettersStatus(ctx, metadata.LettersQuery{Jobs: jobs})
+	status, err := s.lettersStatus(ctx, adminapi.LettersQuery{Jobs: jobs})
 	if errors.Is(err, errNoLettersStatus) {
 		return
 	}
@@ -49,7 +47,7 @@ func (s *Cluster) addLetterStatuses(ctx context.Context, groups []GroupDetail) {
 
 // letters names the groups whose dead letters no ACL applies to.
 func (a *Audit) letters(ctx context.Context, s *Cluster) error {
-	status, err := s.lettersStatus(ctx, metadata.LettersQuery{Unchecked: true})
+	status, err := s.lettersStatus(ctx, adminapi.LettersQuery{Unchecked: true})
 	if errors.Is(err, errNoLettersStatus) {
 		a.Note("Upgrade all nodes, and run the command again.", "a node of an earlier release applies no ACLs to dead letters")
 		return nil

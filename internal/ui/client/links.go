@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,19 +10,20 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
 // Link is the state of a link.
-type Link struct{ metadata.LinkStatus }
+type Link struct{ adminapi.LinkStatus }
 
 var errNoLinks = errors.New("the cluster tells nothing about links: give the brokers of the Chronik cluster that has the mirrors, and a user who may describe it")
 
 // DescribeLinks describes one link with its partitions or, for an empty name, all without them.
 func (s *Cluster) DescribeLinks(ctx context.Context, name string) ([]Link, error) {
-	query, _ := json.Marshal(metadata.LinkQuery{Name: name}) // texts can't fail
-	links, err := describeTagged[[]Link](ctx, s, metadata.LinksTag, query, errNoLinks)
+	query := adminapi.LinkQuery{Name: name}
+	links, err := describeTagged[[]Link](ctx, s, adminapi.LinksTag, query, errNoLinks)
 	if err != nil {
 		return nil, err
 	}
@@ -34,8 +34,8 @@ func (s *Cluster) DescribeLinks(ctx context.Context, name string) ([]Link, error
 }
 
 // ExecuteLinkCommand has the cluster check or execute a command.
-func (s *Cluster) ExecuteLinkCommand(ctx context.Context, o metadata.LinkCommand) (*metadata.LinkResult, error) {
-	result, err := orderTagged[metadata.LinkResult](ctx, s, metadata.LinksTag, o, errNoLinks)
+func (s *Cluster) ExecuteLinkCommand(ctx context.Context, cmd adminapi.LinkCommand) (*adminapi.LinkResult, error) {
+	result, err := executeTagged[adminapi.LinkResult](ctx, s, adminapi.LinksTag, cmd, errNoLinks)
 	if err == nil && result.Error != "" {
 		err = errors.New(result.Error)
 	}
@@ -50,7 +50,7 @@ func (l Link) PromotionNotes(topics []string) []string {
 		obstacles = obstaclesIn(l.Notes)
 	}
 	notes := slices.DeleteFunc(slices.Clone(l.Notes), func(note string) bool {
-		return slices.ContainsFunc(obstacles, func(o metadata.Obstacle) bool { return o.Note == note })
+		return slices.ContainsFunc(obstacles, func(o adminapi.Obstacle) bool { return o.Note == note })
 	})
 	for _, o := range obstacles {
 		if slices.Contains(topics, o.Topic) {
@@ -61,7 +61,7 @@ func (l Link) PromotionNotes(topics []string) []string {
 }
 
 // State is one word about a mirror of the link.
-func (l Link) State(m metadata.MirrorStatus) string {
+func (l Link) State(m adminapi.MirrorStatus) string {
 	switch {
 	case m.Stage != metadata.Copying:
 	case m.Failure != "":
@@ -75,13 +75,13 @@ func (l Link) State(m metadata.MirrorStatus) string {
 }
 
 // LagTime returns a lag for people.
-func LagTime(p metadata.Progress) time.Duration {
+func LagTime(p adminapi.Progress) time.Duration {
 	return config.Milliseconds(p.LagMs).Truncate(time.Second)
 }
 
 // Summary is one line about the link.
 func (l Link) Summary() string {
-	var sum metadata.Progress
+	var sum adminapi.Progress
 	var states []string
 	counts := map[string]int{}
 	for _, m := range l.Mirrors {
@@ -116,7 +116,7 @@ func (l Link) judge(j *judge) {
 	for _, p := range l.Problems {
 		j.bad(remedy{}, "link %s: %s", l.Name, p)
 	}
-	var failed, late, missed []metadata.MirrorStatus
+	var failed, late, missed []adminapi.MirrorStatus
 	for _, m := range l.Mirrors {
 		switch {
 		case !m.ReadOnly():
@@ -128,7 +128,7 @@ func (l Link) judge(j *judge) {
 			missed = append(missed, m)
 		}
 	}
-	which := func(all []metadata.MirrorStatus) string {
+	which := func(all []adminapi.MirrorStatus) string {
 		if len(all) > 1 {
 			return fmt.Sprintf("link %s: the mirror %s, like %d more,", l.Name, all[0].Name, len(all)-1)
 		}

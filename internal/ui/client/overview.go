@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
@@ -295,8 +295,8 @@ func (s *Cluster) ListNodes(ctx context.Context, o *Overview) error {
 func (s *Cluster) listVoters(ctx context.Context, o *Overview) error {
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}}}}
-	req.UnknownTags.Set(metadata.ClaimsTag, nil)
-	req.UnknownTags.Set(metadata.UndecidedTag, nil)
+	req.UnknownTags.Set(adminapi.ClaimsTag, nil)
+	req.UnknownTags.Set(adminapi.UndecidedTag, nil)
 	resp, err := req.RequestWith(ctx, s.Client)
 	if err == nil {
 		o.claims = claimsIn(resp)
@@ -353,8 +353,8 @@ func (s *Cluster) listUndecided(ctx context.Context, o *Overview, req *kmsg.Desc
 
 // undecidedOf lists the undecided changes in an answer, for people.
 func undecidedOf(resp *kmsg.DescribeQuorumResponse) string {
-	if changes, err := readTagged[[]string](&resp.UnknownTags, metadata.UndecidedTag, errUntagged); err == nil {
-		return strings.Join(*changes, ", ")
+	if changes, err := adminapi.Get[[]string](&resp.UnknownTags, adminapi.UndecidedTag); err == nil {
+		return strings.Join(changes, ", ")
 	}
 	return undecidedIn(*cmp.Or(resp.ErrorMessage, new(string)))
 }
@@ -364,8 +364,8 @@ const quorumLag = 10
 
 func (s *Cluster) listDisks(ctx context.Context, o *Overview) {
 	req := kmsg.NewPtrDescribeLogDirsRequest()
-	req.UnknownTags.Set(metadata.DamagedTag, nil)
-	req.UnknownTags.Set(metadata.TroublesTag, nil)
+	req.UnknownTags.Set(adminapi.DamagedTag, nil)
+	req.UnknownTags.Set(adminapi.TroublesTag, nil)
 	o.addDisks(s.Client.RequestSharded(ctx, req))
 }
 
@@ -385,7 +385,7 @@ func (o *Overview) addDisks(shards []kgo.ResponseShard) {
 			}
 			continue
 		}
-		if hasDamagedTag(&resp.UnknownTags) {
+		if adminapi.Has(&resp.UnknownTags, adminapi.DamagedTag) {
 			o.reportsDamage = append(o.reportsDamage, n.ID)
 		}
 		o.troubles.add(n.ID, resp)

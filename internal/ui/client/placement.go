@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/placement"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
@@ -65,7 +65,7 @@ func (s *Cluster) Moving(ctx context.Context, set kadm.TopicsSet) ([]Move, error
 // behind one address. Kafka and nodes of an earlier release answer for moving partitions only.
 func (s *Cluster) Targets(ctx context.Context, set kadm.TopicsSet) (map[record.TopicPartition][]int32, error) {
 	req := kmsg.NewPtrListPartitionReassignmentsRequest()
-	req.UnknownTags.Set(metadata.AllPartitionsTag, nil)
+	req.UnknownTags.Set(adminapi.AllPartitionsTag, nil)
 	moves, err := s.listMoves(ctx, req, set)
 	targets := map[record.TopicPartition][]int32{}
 	for _, m := range moves {

@@ -8,8 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/auth"
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
 // tagsWith returns one tagged field, or none for an empty text.
@@ -27,7 +26,7 @@ func TestUndecidedChangesComeFromTheFieldOrFromRelease4(t *testing.T) {
 		{"", "no leader; undecided changes: a, b", "a, b"},
 		{"", "no leader", ""},
 	} {
-		resp := &kmsg.DescribeQuorumResponse{ErrorMessage: &c.message, UnknownTags: tagsWith(metadata.UndecidedTag, c.field)}
+		resp := &kmsg.DescribeQuorumResponse{ErrorMessage: &c.message, UnknownTags: tagsWith(adminapi.UndecidedTag, c.field)}
 		if got := undecidedOf(resp); got != c.want {
 			t.Errorf("%+v: %q", c, got)
 		}
@@ -44,7 +43,7 @@ func TestSuperOnlyComesFromTheFieldOrFromRelease4(t *testing.T) {
 		{"", "Only a super user may", true},
 		{"", "Only super users, and users with an ACL", false},
 	} {
-		err := changeAnswer(kerr.ClusterAuthorizationFailed.Code, &c.message, new(tagsWith(auth.SuperOnlyTag, c.field)))
+		err := changeAnswer(kerr.ClusterAuthorizationFailed.Code, &c.message, new(tagsWith(adminapi.SuperOnlyTag, c.field)))
 		if errors.As(err, new(SuperOnly)) != c.want || !errors.Is(err, kerr.ClusterAuthorizationFailed) {
 			t.Errorf("%+v: %#v", c, err)
 		}
@@ -55,10 +54,10 @@ func TestObstaclesComeFromTheFieldOrFromRelease4(t *testing.T) {
 	const ofA, ofB = "the promotion of a waits: x", "the promotion of b waits: y"
 	for _, c := range []struct {
 		notes     []string
-		obstacles []metadata.Obstacle
+		obstacles []adminapi.Obstacle
 		want      []string
 	}{
-		{[]string{"b is late", "general"}, []metadata.Obstacle{{Topic: "b", Note: "b is late"}, {Topic: "a", Note: "cut off"}}, []string{"general", "cut off"}},
+		{[]string{"b is late", "general"}, []adminapi.Obstacle{{Topic: "b", Note: "b is late"}, {Topic: "a", Note: "cut off"}}, []string{"general", "cut off"}},
 		{[]string{ofA, ofB, "general"}, nil, []string{"general", ofA}},
 	} {
 		var l Link

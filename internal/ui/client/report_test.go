@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
@@ -116,7 +117,7 @@ func TestNoNodeStopsWhileTheMetadataHasNoLeader(t *testing.T) {
 func TestDamageOfHiddenTopicsIsNotNamed(t *testing.T) {
 	o := troubled()
 	for _, held := range o.held[1] {
-		held.Partitions[0].UnknownTags.Set(metadata.DamagedTag, nil)
+		held.Partitions[0].UnknownTags.Set(adminapi.DamagedTag, nil)
 	}
 	if got := o.damage(); got != "2 replicas have damaged records: short-0 on node 1, single-0 on node 1" {
 		t.Error(got)
@@ -133,7 +134,7 @@ func TestAdvisedCommandsReachTheSameCluster(t *testing.T) {
 func TestTheOnlyCopyDoesNotStopWhileItGetsReplicas(t *testing.T) {
 	o := troubled()
 	o.nodes, o.topics = o.nodes[:3], o.topics[2:]
-	o.troubles.causes = map[replicaOn]metadata.Cause{{1, "single", 0}: metadata.Regrowing}
+	o.troubles.causes = map[replicaOn]adminapi.Cause{{1, "single", 0}: adminapi.Regrowing}
 	for node, waits := range map[int32]bool{-1: true, 1: true, 2: false} {
 		if reason, _, _ := o.Stoppable(node); (reason != "") != waits {
 			t.Errorf("node %d: %q", node, reason)

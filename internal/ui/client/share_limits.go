@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -25,13 +25,9 @@ var queueLimits = map[string]string{
 }
 
 // limitOf returns the limit that a node has named for a partition, or "".
-func limitOf(tags *kmsg.Tags) (limit string) {
-	tags.Each(func(tag uint32, name []byte) {
-		if tag == metadata.QueueLimitTag {
-			limit = string(name)
-		}
-	})
-	return limit
+func limitOf(tags *kmsg.Tags) string {
+	name, _ := adminapi.Bytes(tags, adminapi.QueueLimitTag)
+	return string(name)
 }
 
 // limitStatuses returns a status for each limit that a share group has reached.

@@ -3,21 +3,22 @@ package client
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-// Chronik's own questions and orders travel as JSON in tagged fields, which Kafka ignores. missing
-// is the error for an answer without the field.
-
-// errUntagged is missing for callers that do without the field.
-var errUntagged = errors.New("the answer lacks a tagged field")
-
-func describeTagged[T any](ctx context.Context, s *Cluster, tag uint32, query []byte, missing error) (*T, error) {
+// describeTagged sends a query of Chronik's own admin protocol, or an empty field if query is nil.
+// missing is the error for an answer without the field.
+func describeTagged[T any](ctx context.Context, s *Cluster, tag uint32, query any, missing error) (*T, error) {
 	req := kmsg.NewPtrDescribeClusterRequest()
-	req.UnknownTags.Set(tag, query)
+	if query == nil {
+		req.UnknownTags.Set(tag, nil)
+	} else {
+		adminapi.Put(&req.UnknownTags, tag, query)
+	}
 	resp, err := req.RequestWith(ctx, s.Client)
 	if err != nil {
 		return nil, err
@@ -25,10 +26,10 @@ func describeTagged[T any](ctx context.Context, s *Cluster, tag uint32, query []
 	return readTagged[T](&resp.UnknownTags, tag, missing)
 }
 
-func orderTagged[T any](ctx context.Context, s *Cluster, tag uint32, order any, missing error) (*T, error) {
-	text, _ := json.Marshal(order) // texts and numbers can't fail
+// executeTagged is describeTagged for a command.
+func executeTagged[T any](ctx context.Context, s *Cluster, tag uint32, command any, missing error) (*T, error) {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.UnknownTags.Set(tag, text)
+	adminapi.Put(&req.UnknownTags, tag, command)
 	cluster, err := kmsg.NewPtrDescribeClusterRequest().RequestWith(ctx, s.Client)
 	if err != nil || len(cluster.Brokers) == 0 {
 		return nil, cmp.Or(err, missing)
@@ -41,13 +42,10 @@ func orderTagged[T any](ctx context.Context, s *Cluster, tag uint32, order any, 
 	return readTagged[T](&resp.UnknownTags, tag, missing)
 }
 
-func readTagged[T any](tags *kmsg.Tags, wanted uint32, missing error) (v *T, err error) {
-	err = missing
-	tags.Each(func(tag uint32, text []byte) {
-		if tag == wanted {
-			v = new(T)
-			err = json.Unmarshal(text, v)
-		}
-	})
-	return v, err
+func readTagged[T any](tags *kmsg.Tags, tag uint32, missing error) (*T, error) {
+	message, err := adminapi.Get[T](tags, tag)
+	if errors.Is(err, adminapi.ErrAbsent) {
+		return nil, missing
+	}
+	return &message, err
 }

@@ -1,21 +1,20 @@
 package client
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
 // troubles are what the nodes say about their replicas that do not work.
 type troubles struct {
 	// byNode has an entry for each node that tells them. Earlier releases do not.
-	byNode map[int32][]metadata.Trouble
-	causes map[replicaOn]metadata.Cause
+	byNode map[int32][]adminapi.Trouble
+	causes map[replicaOn]adminapi.Cause
 }
 
 type replicaOn struct {
@@ -26,21 +25,19 @@ type replicaOn struct {
 
 // add takes a node's answer.
 func (t *troubles) add(node int32, resp *kmsg.DescribeLogDirsResponse) {
-	resp.UnknownTags.Each(func(tag uint32, value []byte) {
-		var all []metadata.Trouble
-		if tag != metadata.TroublesTag || json.Unmarshal(value, &all) != nil {
-			return
+	all, err := adminapi.Get[[]adminapi.Trouble](&resp.UnknownTags, adminapi.TroublesTag)
+	if err != nil {
+		return
+	}
+	if t.byNode == nil {
+		t.byNode, t.causes = map[int32][]adminapi.Trouble{}, map[replicaOn]adminapi.Cause{}
+	}
+	t.byNode[node] = all
+	for _, trouble := range all {
+		for _, index := range trouble.Partitions {
+			t.causes[replicaOn{node, trouble.Topic, index}] = trouble.Cause
 		}
-		if t.byNode == nil {
-			t.byNode, t.causes = map[int32][]metadata.Trouble{}, map[replicaOn]metadata.Cause{}
-		}
-		t.byNode[node] = all
-		for _, trouble := range all {
-			for _, index := range trouble.Partitions {
-				t.causes[replicaOn{node, trouble.Topic, index}] = trouble.Cause
-			}
-		}
-	})
+	}
 }
 
 // voteless are those of a partition's nodes that can't vote, by the reason.
@@ -58,9 +55,9 @@ func (o *Overview) voteless(topic string, partition int32, nodes []int32) (v vot
 		switch n, cause := o.node(id), o.troubles.causes[replicaOn{id, topic, partition}]; {
 		case n == nil || !n.Up:
 			v.down = append(v.down, id)
-		case cause == metadata.NoMemory, cause == metadata.Forbidden, cause == metadata.Unopened:
+		case cause == adminapi.NoMemory, cause == adminapi.Forbidden, cause == adminapi.Unopened:
 			v.closed = append(v.closed, id)
-		case cause == metadata.Fenced, cause == metadata.Refilled:
+		case cause == adminapi.Fenced, cause == adminapi.Refilled:
 			v.lost = append(v.lost, id)
 		}
 	}
@@ -77,9 +74,9 @@ func (o *Overview) upgraded() bool {
 
 // judgeTroubles adds a fault for each cause that is to be removed on a node.
 func (o *Overview) judgeTroubles(j *judge, n *Node) {
-	for _, cause := range []metadata.Cause{metadata.NoMemory, metadata.Forbidden, metadata.Unopened, metadata.Fenced, metadata.Recovering, metadata.LettersWait} {
+	for _, cause := range []adminapi.Cause{adminapi.NoMemory, adminapi.Forbidden, adminapi.Unopened, adminapi.Fenced, adminapi.Recovering, adminapi.LettersWait} {
 		var names Named
-		var one metadata.Trouble
+		var one adminapi.Trouble
 		for _, t := range o.troubles.byNode[n.ID] {
 			if t.Cause == cause && o.topic(t.Topic) != nil {
 				for _, index := range t.Partitions {
@@ -98,19 +95,19 @@ func (o *Overview) judgeTroubles(j *judge, n *Node) {
 			j.bad(forPartitions(advice, names), "%s", what)
 		}
 		switch {
-		case cause == metadata.NoMemory:
+		case cause == adminapi.NoMemory:
 			say("Restart it with more memory (--memory-limit), or delete topics.", "has no memory to open")
-		case cause == metadata.Forbidden:
+		case cause == adminapi.Forbidden:
 			say(fmt.Sprintf("Its files must belong to its user. Run this as root on its machine, and restart it: chown -R %d %s && chmod -R u+rwX %[2]s",
 				one.User, Quoted(n.dir+"/topics/")), "may not open")
-		case cause == metadata.Unopened && n.full() != "":
+		case cause == adminapi.Unopened && n.full() != "":
 			say("It tries again once its disk has space.", "can't open")
-		case cause == metadata.Unopened:
+		case cause == adminapi.Unopened:
 			say("Remove the cause, and restart the node.", "can't open")
-		case cause == metadata.Fenced:
+		case cause == adminapi.Fenced:
 			say("Check its disk. A damaged replica is replaced by itself while the others are a majority. If this stays, look for \"replica fenced\" in the node's log, and restart it.",
 				"can't trust its replicas of")
-		case cause == metadata.Recovering:
+		case cause == adminapi.Recovering:
 			say("They take no writes until then. It needs leaders for the internal topics, and ends within seconds once it has them.", "has not finished the recovery of")
 		default:
 			say("They are written as soon as that is corrected.", "can't write the dead letters of")

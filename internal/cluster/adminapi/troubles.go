@@ -1,12 +1,4 @@
-package metadata
-
-// TroublesTag is the number of a tagged field of DescribeLogDirs. If the request has it, the answer
-// has the node's Troubles there, as a JSON list.
-const TroublesTag = 0x63_6874
-
-// QueueLimitTag is the number of a tagged field of the partitions that DescribeShareGroupOffsets
-// answers with. It has the name of the bound that keeps records from the group (share.Limit).
-const QueueLimitTag = 0x63_6871
+package adminapi
 
 // Trouble is a node's own word on why its replicas of a topic do not work.
 type Trouble struct {

@@ -1,24 +1,20 @@
-package objformat
+package adminapi
 
 import (
 	"regexp"
-	"slices"
 	"strings"
+
+	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
-// Tag is the tagged field in which Chronik's own tools talk about the bucket, in JSON. In
-// DescribeCluster it is empty or carries a Query, and the answer has a Status. In
-// IncrementalAlterConfigs it carries a Command, and the answer has a Result.
-const Tag = 0x63_6862
-
-// Query narrows a Status. Release 0.4.0 ignores it.
-type Query struct {
+// BucketQuery narrows a BucketStatus. Release 0.4.0 ignores it.
+type BucketQuery struct {
 	// Topic, unless it is empty, leaves out the figures and problems of all other topics.
 	Topic string `json:",omitempty"`
 }
 
-// Usage counts the records of partitions, each at its leader. Sizes are in bytes.
-type Usage struct {
+// BucketUsage counts the records of partitions, each at its leader. Sizes are in bytes.
+type BucketUsage struct {
 	InBucket int64 `json:"in_bucket"`
 	// OnlyLocal is not in the bucket. Waiting is the part of it that belongs to tiered topics.
 	OnlyLocal int64 `json:"only_local"`
@@ -32,17 +28,17 @@ type Usage struct {
 	// Losses has the first few problems that report records which neither the bucket nor the leader
 	// has. Other problems do not crowd them out.
 	Losses []string `json:"losses,omitempty"`
-	// Topic repeats Query.Topic.
+	// Topic repeats BucketQuery.Topic.
 	Topic string `json:"topic,omitempty"`
 }
 
-// Lost is a part of the text of each loss. The commands of release 0.4.0 look for it.
-const Lost = "objects are missing"
+// ObjectsMissing is a part of the text of each loss. The commands of release 0.4.0 look for it.
+const ObjectsMissing = "objects are missing"
 
 const maxProblems = 5
 
 // Add adds the figures of other partitions.
-func (u *Usage) Add(o Usage) {
+func (u *BucketUsage) Add(o BucketUsage) {
 	u.InBucket, u.OnlyLocal, u.Waiting = u.InBucket+o.InBucket, u.OnlyLocal+o.OnlyLocal, u.Waiting+o.Waiting
 	u.Overdue, u.Restoring = max(u.Overdue, o.Overdue), u.Restoring+o.Restoring
 	u.Problems = append(u.Problems, o.Problems[:min(len(o.Problems), maxProblems-len(u.Problems))]...)
@@ -51,7 +47,7 @@ func (u *Usage) Add(o Usage) {
 
 // Answering returns u as the answer to q. It is that already unless it comes from release 0.4.0,
 // which has only the texts of the problems to tell their topics and the losses by.
-func (u Usage) Answering(q Query) Usage {
+func (u BucketUsage) Answering(q BucketQuery) BucketUsage {
 	if u.Topic == q.Topic {
 		return u
 	}
@@ -63,35 +59,25 @@ func (u Usage) Answering(q Query) Usage {
 			continue
 		}
 		u.Problems = append(u.Problems, p)
-		if strings.Contains(p, Lost) {
+		if strings.Contains(p, ObjectsMissing) {
 			u.Losses = append(u.Losses, p)
 		}
 	}
 	return u
 }
 
-// Status is the state of a cluster's bucket, as far as its nodes answer.
-type Status struct {
-	Usage
-	Backups []Backup `json:"backups"` // the oldest first
+// BucketStatus is the state of a cluster's bucket, as far as its nodes answer.
+type BucketStatus struct {
+	BucketUsage
+	Backups []objformat.Backup `json:"backups"` // the oldest first
 	// Unlisted says why the node has never got a listing of the backups.
 	Unlisted string `json:"unlisted,omitempty"`
 	// Interval is backup.interval.ms.
 	Interval int64 `json:"backup_interval_ms"`
 }
 
-// LastDone returns the latest complete backup of those in a listing.
-func LastDone(all []Backup) (b Backup, ok bool) {
-	for _, b := range slices.Backward(all) {
-		if b.State == Done {
-			return b, true
-		}
-	}
-	return b, false
-}
-
-// Command asks a cluster for one thing.
-type Command struct {
+// BucketCommand asks a cluster for one thing.
+type BucketCommand struct {
 	// Create and Delete are names of backups.
 	Create, Delete string `json:",omitempty"`
 	// Restore names a topic of the backup From, or a deleted one. As is its new name.
@@ -100,7 +86,7 @@ type Command struct {
 	Configs map[string]string `json:",omitempty"`
 }
 
-// Result is the answer to a Command.
-type Result struct {
+// BucketResult is the answer to a BucketCommand.
+type BucketResult struct {
 	Error string `json:",omitempty"`
 }

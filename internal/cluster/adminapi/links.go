@@ -1,13 +1,10 @@
-package metadata
+package adminapi
 
 import (
 	"cmp"
-)
 
-// LinksTag is the number of a tagged field with JSON. In DescribeCluster it has a LinkQuery, and in
-// the answer a list of LinkStatus. In IncrementalAlterConfigs it has a LinkCommand, and in the answer
-// a LinkResult.
-const LinksTag = 0x63_686b
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+)
 
 // LinkQuery asks about links.
 type LinkQuery struct {
@@ -20,7 +17,7 @@ type LinkQuery struct {
 // LinkStatus describes a link.
 type LinkStatus struct {
 	Name string `json:"name"`
-	LinkSettings
+	metadata.LinkSettings
 	Paused  bool           `json:"paused"`
 	Mirrors []MirrorStatus `json:"mirrors"`
 	// Problems need an operator. Notes name what is left out, and what a promotion waits for.
@@ -39,7 +36,7 @@ type Obstacle struct {
 // MirrorStatus describes a topic of a link.
 type MirrorStatus struct {
 	Name string `json:"name"`
-	Mirror
+	metadata.Mirror
 	Progress
 	Partitions []MirrorPartition `json:"partitions,omitempty"`
 }
@@ -78,7 +75,7 @@ type LinkCommand struct {
 	Verb, Name string
 	// Execute is false if the command is only checked.
 	Execute  bool
-	Settings LinkSettings // create
+	Settings metadata.LinkSettings // create
 	// Topics, or All that qualify, are for promote and adopt. verify takes one.
 	Topics    []string
 	All       bool

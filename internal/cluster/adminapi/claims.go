@@ -1,0 +1,12 @@
+package adminapi
+
+// Claim is a node that has started with a new data directory, and waits because the cluster can't
+// retire its old one. Claims are no part of the image.
+type Claim struct {
+	Node int32 `json:"node"`
+	// Why says what keeps the cluster from retiring the old directory.
+	Why string `json:"why"`
+	// Needed is how many partitions have confirmed no majority without the old directory. It is 0
+	// if the node waits for another reason, which giving the directory up would not remove.
+	Needed int `json:"needed"`
+}

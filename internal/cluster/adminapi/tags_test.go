@@ -1,0 +1,47 @@
+package adminapi
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// pinned has the last letter of each tag. The compiler refuses two equal keys, so the tags are distinct.
+var pinned = map[uint32]byte{
+	AllPartitionsTag: 'a', BucketTag: 'b', UndecidedTag: 'c', DamagedTag: 'd', LinksTag: 'k', ListenerGapsTag: 'l',
+	SuperOnlyTag: 'p', QueueLimitTag: 'q', TroublesTag: 't', UncleanTag: 'u', ClaimsTag: 'w', AbandonTag: 'x',
+	LettersTag: 'z',
+
+	// These are no admin protocol, but their numbers are taken.
+	0x63_6872: 'r', // a topic's id in a request that a node forwards
+	0x63_6873: 's', // counts in the stored records of share groups
+}
+
+func TestTagsKeepTheirNumbers(t *testing.T) {
+	for tag, letter := range pinned {
+		if want := 'c'<<16 | 'h'<<8 | uint32(letter); tag != want {
+			t.Errorf("the tag %#x has become %#x", want, tag)
+		}
+	}
+}
+
+func TestEveryTagIsDistinctAndDocumented(t *testing.T) {
+	source, err := os.ReadFile("tags.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if declared := regexp.MustCompile(`(?m)^\t\w+Tag .*=`).FindAll(source, -1); len(declared)+2 != len(pinned) {
+		t.Errorf("tags.go has %d tags, and this test %d: add the new one to pinned", len(declared), len(pinned)-2)
+	}
+	page, err := os.ReadFile("../../../docs/internals/admin-protocol.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for tag := range pinned {
+		if !strings.Contains(string(page), fmt.Sprintf("`%#x`", tag)) {
+			t.Errorf("admin-protocol.md lacks the tag %#x", tag)
+		}
+	}
+}
