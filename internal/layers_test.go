@@ -114,7 +114,8 @@ var folders = []folder{
 		"wire":     nil,
 		"capacity": nil,
 		"proxy":    {"wire"},
-		"broker":   {"capacity", "payload", "proxy", "wire"},
+		"access":   {"capacity"},
+		"broker":   {"access", "capacity", "payload", "proxy", "wire"},
 	}},
 	{"node", map[string][]string{
 		"history":    nil,

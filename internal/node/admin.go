@@ -87,7 +87,7 @@ func (i identities) ByPassword(ctx context.Context, user, password string) error
 	if b == nil {
 		return httpserver.ErrNotReady
 	}
-	return b.CheckPassword(ctx, user, password)
+	return b.Guard().CheckPassword(ctx, user, password)
 }
 
 // ByToken implements httpserver.Identities.
@@ -96,7 +96,7 @@ func (i identities) ByToken(ctx context.Context, token string) (auth.Principal, 
 	if b == nil {
 		return "", time.Time{}, httpserver.ErrNotReady
 	}
-	user, ends, err := b.CheckToken(ctx, token)
+	user, ends, err := b.Guard().CheckToken(ctx, token)
 	return auth.User(user), ends, err
 }
 
@@ -132,7 +132,7 @@ func (i identities) mechanismsSet() bool {
 // configuration count.
 func (i identities) Super(p auth.Principal) bool {
 	if b := i.broker(); b != nil {
-		return b.Super(p)
+		return b.Guard().Super(p)
 	}
 	return auth.ParseSuperUsers(i.n.cfg.Static()[config.SuperUsers])[p]
 }

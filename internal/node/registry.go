@@ -10,7 +10,6 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/kafka/broker"
 	"github.com/chronik-go/chronik/internal/node/httpserver"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/schema/registry"
@@ -72,7 +71,7 @@ func openRegistry(n *Node, c *Core) error {
 		Addr: n.cfg.Registry.Addr, Logger: n.log, Identities: identities{n}, Audit: n.audit, Hosts: n.ownNames(), Registry: c.Registry,
 		Open: config.RegistryFor(n.cfg) == config.ForEveryone, Refuses: identities{n}.refusedBy(config.RegistryAsConsole(n.cfg)), Users: n.Users,
 		Policy: func(ctx context.Context, loggedIn bool) (*auth.Policy, error) {
-			return broker.CurrentPolicy(ctx, c.broker, loggedIn)
+			return c.broker.Guard().CurrentPolicy(ctx, loggedIn)
 		},
 	}
 	if n.cfg.CertsDir != "" {

@@ -15,7 +15,7 @@ const (
 // port for other nodes can join the cluster, and so bypass them. New clusters refuse to enforce
 // ACLs in this state, and clusters of earlier releases go on.
 func (n *Node) admitsStrangers(c *Core) bool {
-	return n.cfg.AdmitsStrangers() && c.broker.HidesTopics()
+	return n.cfg.AdmitsStrangers() && c.broker.Guard().HidesTopics()
 }
 
 // watchStrangers logs an error every day while the node admits strangers.

@@ -144,8 +144,8 @@ func startProduce(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Req
 			i++
 		}
 	}
-	rc.spend(quota.ProduceRate, float64(size)) // refused batches count too
-	if req.Acks == 0 {                         // Clients close the connection behind such records, which are written all the same.
+	rc.Quota.Spend(quota.ProduceRate, float64(size)) // refused batches count too
+	if req.Acks == 0 {                               // Clients close the connection behind such records, which are written all the same.
 		return func(context.Context) (kmsg.Response, error) { return call.finish(ctx) }, nil
 	}
 	return call.finish, nil
@@ -213,7 +213,7 @@ func (c *produceCall) may(t *metadata.Topic, name string) bool {
 	if t != nil {
 		name = t.Name
 	}
-	return c.rc.policy == nil || t == nil && c.rc.Version >= 13 || c.b.may(c.rc, auth.Write, auth.Topic, name)
+	return c.rc.Policy == nil || t == nil && c.rc.Version >= 13 || c.b.guard.May(c.rc.Subject, auth.Write, auth.Topic, name)
 }
 
 // redirects says whether the client is told to send a batch to another node. Otherwise this node
@@ -252,11 +252,11 @@ func (c *produceCall) takeTurn(ctx context.Context, i int) bool {
 			s.incarnation = c.routes().EnterLate(raftGroup)
 			return false
 		}
-		began := c.rc.begin()
+		began := c.rc.Quota.Begin()
 		late, stop := clock.After(clk, left)
 		clock.Select(clk, wait, late, ctx.Done())
 		stop()
-		c.rc.rest(began)
+		c.rc.Quota.Rest(began)
 	}
 }
 
@@ -340,7 +340,7 @@ func (c *produceCall) acquire(ctx context.Context, of *capacity.Adaptive, key ui
 	if again {
 		return of.Add(key, n), true
 	}
-	defer c.rc.rest(c.rc.begin())
+	defer c.rc.Quota.Rest(c.rc.Quota.Begin())
 	return of.Acquire(ctx, key, n, c.remaining)
 }
 
@@ -359,7 +359,7 @@ func (c *produceCall) check(t *metadata.Topic, records []byte) *kerr.Error {
 		return kerr.InvalidRequiredAcks
 	case t.Internal, t.OfRegistry():
 		return kerr.InvalidTopicException
-	case transactional(records) && (c.req.TransactionID == nil || b.cfg.Transactions == nil || !b.may(c.rc, auth.Write, auth.TransactionalID, *c.req.TransactionID)):
+	case transactional(records) && (c.req.TransactionID == nil || b.cfg.Transactions == nil || !b.guard.May(c.rc.Subject, auth.Write, auth.TransactionalID, *c.req.TransactionID)):
 		return kerr.TransactionalIDAuthorizationFailed
 	case len(records) == 0, len(records) > magicAt && records[magicAt] != 2:
 		return kerr.InvalidRecord

@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
@@ -47,8 +48,8 @@ func init() {
 // fetchRead is the result of reading one partition.
 type fetchRead struct {
 	part      *fetchPart
-	local     Partition // nil if this node does not answer for the partition
-	may       permit    // the client may read it
+	local     Partition     // nil if this node does not answer for the partition
+	may       access.Permit // the client may read it
 	topic     *metadata.Topic
 	raftGroup uint64
 	gone      bool // the topic or the partition does not exist, or the client may not read it
@@ -115,12 +116,12 @@ func handleFetch(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Requ
 	}
 	op := &fetchOp{b: b, rc: rc, req: req, plan: p, committed: req.IsolationLevel == readCommitted}
 	op.wanted = min(max(int(req.MaxBytes), 0), b.cfg.MaxFetchBytes, max(b.cfg.FetchHeldBytes/fetchShare, minFetchBytes))
-	op.wanted, op.spent = rc.fetchAllowance(op.wanted)
+	op.wanted, op.spent = rc.Quota.FetchAllowance(op.wanted)
 	op.maxBytes = op.wanted
 	op.minBytes = min(int(req.MinBytes), op.maxBytes)
 	op.nearby = b.inRack(req.Rack)
 	op.run(ctx)
-	rc.spend(quota.FetchRate, float64(op.bytes))
+	rc.Quota.Spend(quota.FetchRate, float64(op.bytes))
 	op.respond(resp)
 	return resp, nil
 }
@@ -175,7 +176,7 @@ func (op *fetchOp) refuse(r *fetchRead) {
 	if r.topic == nil && op.req.Version >= 13 {
 		return // no topic has that id, and nothing is read
 	}
-	if r.may = op.b.permit(op.rc, auth.Read, auth.Topic, name); r.may.given {
+	if r.may = op.b.guard.Permit(op.rc.Subject, auth.Read, auth.Topic, name); r.may.Given() {
 		return
 	}
 	op.exclude(r, kerr.TopicAuthorizationFailed)
@@ -203,15 +204,15 @@ func (op *fetchOp) checkAgain(ctx context.Context) {
 		}
 	}
 	switch {
-	case (enforced(op.b.policy()) || op.rc.who != nil && op.rc.who.user != "") && op.b.awaitCurrent(ctx) != nil:
+	case (access.Enforced(op.b.guard.Policy()) || op.rc.Who != nil && op.rc.Who.HasAccount()) && op.b.guard.AwaitCurrent(ctx) != nil:
 		excludeAll(kerr.NotLeaderForPartition)
 		return
-	case op.b.loggedOut(op.rc):
+	case op.b.guard.LoggedOut(op.rc.Who):
 		excludeAll(kerr.TopicAuthorizationFailed) // the next request ends the connection
 		return
 	}
-	if p := op.b.policy(); p != op.rc.policy {
-		op.rc.policy = p
+	if p := op.b.guard.Policy(); p != op.rc.Policy {
+		op.rc.Policy = p
 		for i := range op.reads {
 			if r := &op.reads[i]; !r.gone {
 				op.refuse(r)
@@ -228,7 +229,7 @@ func (op *fetchOp) read(ctx context.Context) {
 	op.bytes, op.buffers, op.more = 0, 0, false
 	// This memory is reserved during the read only. The records that were read are counted by hold.
 	defer op.b.fetchHeld.Release(op.reserve(ctx))
-	began := op.rc.begin()
+	began := op.rc.Quota.Begin()
 	var confirmBy time.Time
 	for i := range op.reads {
 		r := &op.reads[i]
@@ -244,7 +245,7 @@ func (op *fetchOp) read(ctx context.Context) {
 		op.more = op.more || r.res.More
 		op.bytes += r.size()
 	}
-	op.rc.work(began)
+	op.rc.Quota.Work(began)
 	op.judge()
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 	"github.com/chronik-go/chronik/internal/partition"
 )
@@ -124,7 +125,7 @@ func refusedOffsets(t *kmsg.ListOffsetsRequestTopic) kmsg.ListOffsetsResponseTop
 	return out
 }
 
-func (b *Broker) listOffset(ctx context.Context, rc *RequestContext, may permit, img *metadata.Image, rt *kmsg.ListOffsetsRequestTopic, rp *kmsg.ListOffsetsRequestTopicPartition, isolation int8, op *kmsg.ListOffsetsResponseTopicPartition) *kerr.Error {
+func (b *Broker) listOffset(ctx context.Context, rc *RequestContext, may access.Permit, img *metadata.Image, rt *kmsg.ListOffsetsRequestTopic, rp *kmsg.ListOffsetsRequestTopicPartition, isolation int8, op *kmsg.ListOffsetsResponseTopicPartition) *kerr.Error {
 	if rp.Timestamp < 0 {
 		if since, known := sinceVersion[rp.Timestamp]; !known || rc.Version < since {
 			return kerr.UnsupportedVersion
@@ -150,7 +151,7 @@ func (b *Broker) listOffset(ctx context.Context, rc *RequestContext, may permit,
 }
 
 // listOffsetAt asks the node that leads the partition, in one-address mode.
-func (b *Broker) listOffsetAt(ctx context.Context, may permit, at *place, rp *kmsg.ListOffsetsRequestTopicPartition, isolation int8, op *kmsg.ListOffsetsResponseTopicPartition) *kerr.Error {
+func (b *Broker) listOffsetAt(ctx context.Context, may access.Permit, at *place, rp *kmsg.ListOffsetsRequestTopicPartition, isolation int8, op *kmsg.ListOffsetsResponseTopicPartition) *kerr.Error {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.SetVersion(11)
 	req.TimeoutMillis, req.IsolationLevel = int32(b.cfg.RequestTimeout/time.Millisecond), isolation

@@ -14,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -59,7 +60,7 @@ func handleMetadata(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.R
 		return nil, err
 	}
 	if len(created) == 0 {
-		b.awaitLeaders(ctx, rc, slices.DeleteFunc(b.topicsWanted(img, req, all, asked), func(t *metadata.Topic) bool { return !b.sees(rc, auth.Describe, auth.Topic, t.Name) }))
+		b.awaitLeaders(ctx, rc, slices.DeleteFunc(b.topicsWanted(img, req, all, asked), func(t *metadata.Topic) bool { return !b.guard.Sees(rc.Subject, auth.Describe, auth.Topic, t.Name) }))
 	}
 	resp := kmsg.NewPtrMetadataResponse()
 	resp.AuthorizedOperations = operationsNotAsked
@@ -73,14 +74,14 @@ func handleMetadata(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.R
 	resp.Topics = []kmsg.MetadataResponseTopic{}
 	if all {
 		for _, name := range b.sortedTopics(img) {
-			if name != metadata.MetadataTopic && b.sees(rc, auth.Describe, auth.Topic, name) {
+			if name != metadata.MetadataTopic && b.guard.Sees(rc.Subject, auth.Describe, auth.Topic, name) {
 				resp.Topics = append(resp.Topics, b.metadataTopic(img, rc, img.Topics.At(name), req.IncludeTopicAuthorizedOperations))
 			}
 		}
 	}
 	for _, i := range asked {
 		t, missing := b.askedTopic(img, &req.Topics[i], created)
-		if t != nil && !b.sees(rc, auth.Describe, auth.Topic, t.Name) { // the checked image lacked its id
+		if t != nil && !b.guard.Sees(rc.Subject, auth.Describe, auth.Topic, t.Name) { // the checked image lacked its id
 			t, missing.ErrorCode = nil, kerr.TopicAuthorizationFailed.Code
 		}
 		if t == nil {
@@ -100,7 +101,7 @@ func handleMetadata(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.R
 // do not exist and that it may not create. It returns the answers for them. This comes before
 // everything that takes time, so that the time says nothing about whether a topic exists.
 func (b *Broker) refuseMetadata(rc *RequestContext, img *metadata.Image, req *kmsg.MetadataRequest, all bool) (refused []kmsg.MetadataResponseTopic) {
-	if rc.policy == nil || all {
+	if rc.Policy == nil || all {
 		return nil
 	}
 	creates := b.cfg.AutoCreateTopics && (rc.Version < 4 || req.AllowAutoTopicCreation)
@@ -119,7 +120,7 @@ func (b *Broker) refuseMetadata(rc *RequestContext, img *metadata.Image, req *km
 			name = *rt.Topic
 		}
 		missing := img.Topics.At(name) == nil
-		if b.may(rc, auth.Describe, auth.Topic, name) && !(missing && creates && !b.mayCreate(rc, name)) {
+		if b.guard.May(rc.Subject, auth.Describe, auth.Topic, name) && !(missing && creates && !b.mayCreate(rc, name)) {
 			return false
 		}
 		if k := keyOfTopic(rt.Topic, rt.TopicID); !answered[k] {
@@ -135,11 +136,11 @@ func (b *Broker) refuseMetadata(rc *RequestContext, img *metadata.Image, req *km
 // mayCreate says whether the client may create a topic: any topic, or one of that name. Whoever
 // creates a topic chooses its configs, so the server's own topics always need an ACL.
 func (b *Broker) mayCreate(rc *RequestContext, name string) bool {
-	anyTopic := b.sees(rc, auth.Create, auth.Cluster, auth.ClusterName)
-	if enforced(rc.policy) && auth.ServersTopic(name) {
-		anyTopic = rc.policy.Granted(rc.who.principal, rc.who.host, auth.Create, auth.Cluster, auth.ClusterName)
+	anyTopic := b.guard.Sees(rc.Subject, auth.Create, auth.Cluster, auth.ClusterName)
+	if access.Enforced(rc.Policy) && auth.ServersTopic(name) {
+		anyTopic = rc.Policy.Granted(rc.Who.Principal, rc.Who.Host, auth.Create, auth.Cluster, auth.ClusterName)
 	}
-	return anyTopic || b.may(rc, auth.Create, auth.Topic, name)
+	return anyTopic || b.guard.May(rc.Subject, auth.Create, auth.Topic, name)
 }
 
 // The memory that a topic and a partition with its replicas take in an answer, decoded and encoded.
@@ -289,7 +290,7 @@ func (b *Broker) autoCreate(ctx context.Context, rc *RequestContext, img *metada
 	for _, r := range b.cfg.Controller.CreateTopics(ctx, topics, false) {
 		tried[r.Name] = r.Err
 		if r.Err == nil {
-			rc.spend(quota.MutationRate, float64(r.Partitions))
+			rc.Quota.Spend(quota.MutationRate, float64(r.Partitions))
 			made = append(made, r.Name)
 		}
 		if r.Err == nil || errors.Is(r.Err, controller.ErrTopicExists) {
@@ -363,7 +364,7 @@ func (b *Broker) metadataTopic(img *metadata.Image, rc *RequestContext, t *metad
 	out.Topic, out.TopicID, out.IsInternal = &t.Name, t.ID, t.Internal
 	out.AuthorizedOperations = operationsNotAsked
 	if operations {
-		out.AuthorizedOperations = b.operationBits(rc, topicOperations, auth.Topic, t.Name)
+		out.AuthorizedOperations = b.guard.OperationBits(rc.Subject, topicOperations, auth.Topic, t.Name)
 	}
 	out.Partitions = make([]kmsg.MetadataResponseTopicPartition, len(t.Partitions))
 	for i, p := range t.Partitions {

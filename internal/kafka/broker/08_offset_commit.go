@@ -9,6 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -36,8 +37,8 @@ func init() {
 
 func handleOffsetCommit(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.OffsetCommitRequest)
-	may := b.permit(rc, auth.Read, auth.Group, req.Group)
-	if !may.given {
+	may := b.guard.Permit(rc.Subject, auth.Read, auth.Group, req.Group)
+	if !may.Given() {
 		b.metrics.refusal(rc.Key, kerr.GroupAuthorizationFailed)
 		resp := kmsg.NewPtrOffsetCommitResponse()
 		for i := range req.Topics {
@@ -67,7 +68,7 @@ func refusedCommit(t *kmsg.OffsetCommitRequestTopic, k *kerr.Error) kmsg.OffsetC
 }
 
 // commitOffsets commits the offsets that the client may commit.
-func (b *Broker) commitOffsets(ctx context.Context, rc *RequestContext, may permit, img *metadata.Image, req *kmsg.OffsetCommitRequest) (*kmsg.OffsetCommitResponse, error) {
+func (b *Broker) commitOffsets(ctx context.Context, rc *RequestContext, may access.Permit, img *metadata.Image, req *kmsg.OffsetCommitRequest) (*kmsg.OffsetCommitResponse, error) {
 	answer, err := b.fromCoordinator(ctx, rc, may, req.Group, b.cfg.RequestTimeout, req)
 	if answer != nil {
 		return answer.(*kmsg.OffsetCommitResponse), nil

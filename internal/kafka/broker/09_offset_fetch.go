@@ -149,13 +149,13 @@ func failedOffsets(t kmsg.OffsetFetchRequestGroupTopic, code int16) kmsg.OffsetF
 func (b *Broker) fetchOffsets(ctx context.Context, rc *RequestContext, rg *kmsg.OffsetFetchRequestGroup, stable bool, out *kmsg.OffsetFetchResponseGroup) {
 	out.Default()
 	out.Group, out.Topics = rg.Group, []kmsg.OffsetFetchResponseGroupTopic{}
-	may := b.permit(rc, auth.Describe, auth.Group, rg.Group)
-	if !may.given {
+	may := b.guard.Permit(rc.Subject, auth.Describe, auth.Group, rg.Group)
+	if !may.Given() {
 		out.ErrorCode, _ = b.refusal(rc, kerr.GroupAuthorizationFailed)
 		return
 	}
 	switch {
-	case rc.policy == nil:
+	case rc.Policy == nil:
 	case rg.Topics == nil:
 		defer hideOffsets(b, ctx, rc, out)
 	default:
@@ -255,7 +255,7 @@ func hideOffsets(b *Broker, ctx context.Context, rc *RequestContext, out *kmsg.O
 	}
 	out.Topics = slices.DeleteFunc(out.Topics, func(t kmsg.OffsetFetchResponseGroupTopic) bool {
 		name, known := nameOf(img, rc.Version >= 10, t.Topic, t.TopicID)
-		return !known || !b.sees(rc, auth.Describe, auth.Topic, name)
+		return !known || !b.guard.Sees(rc.Subject, auth.Describe, auth.Topic, name)
 	})
 }
 

@@ -58,7 +58,7 @@ func handleFindCoordinator(b *Broker, ctx context.Context, rc *RequestContext, r
 		if req.CoordinatorType == coordinatorTransaction {
 			kind = auth.TransactionalID
 		}
-		allowed[i] = req.CoordinatorType > coordinatorTransaction || b.may(rc, auth.Describe, kind, key)
+		allowed[i] = req.CoordinatorType > coordinatorTransaction || b.guard.May(rc.Subject, auth.Describe, kind, key)
 	}
 	switch {
 	case !slices.Contains(allowed, true): // nothing is created for a client that may do nothing

@@ -46,15 +46,15 @@ func (b *Broker) describeGroup(ctx context.Context, rc *RequestContext, id strin
 	out.Default()
 	out.Group, out.Members = id, []kmsg.DescribeGroupsResponseGroupMember{}
 	out.AuthorizedOperations = operationsNotAsked
-	may := b.permit(rc, auth.Describe, auth.Group, id)
-	if !may.given {
+	may := b.guard.Permit(rc.Subject, auth.Describe, auth.Group, id)
+	if !may.Given() {
 		out.ErrorCode, out.ErrorMessage = b.describeRefusal(rc, kerr.GroupAuthorizationFailed)
 		return
 	}
 	if operations {
 		defer func() {
 			if out.ErrorCode == 0 {
-				out.AuthorizedOperations = b.operationBits(rc, groupOperations, auth.Group, id)
+				out.AuthorizedOperations = b.guard.OperationBits(rc.Subject, groupOperations, auth.Group, id)
 			}
 		}()
 	}

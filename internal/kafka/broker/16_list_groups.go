@@ -10,6 +10,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -50,8 +51,10 @@ func handleListGroups(b *Broker, ctx context.Context, rc *RequestContext, r kmsg
 	}
 	resp.Groups = append(resp.Groups, list...)
 	slices.SortFunc(resp.Groups, func(x, y kmsg.ListGroupsResponseGroup) int { return cmp.Compare(x.Group, y.Group) })
-	if !b.sees(rc, auth.Describe, auth.Cluster, auth.ClusterName) {
-		resp.Groups = slices.DeleteFunc(resp.Groups, func(g kmsg.ListGroupsResponseGroup) bool { return !b.sees(rc, auth.Describe, auth.Group, g.Group) })
+	if !b.guard.Sees(rc.Subject, auth.Describe, auth.Cluster, auth.ClusterName) {
+		resp.Groups = slices.DeleteFunc(resp.Groups, func(g kmsg.ListGroupsResponseGroup) bool {
+			return !b.guard.Sees(rc.Subject, auth.Describe, auth.Group, g.Group)
+		})
 	}
 	return resp, nil
 }
@@ -59,7 +62,7 @@ func handleListGroups(b *Broker, ctx context.Context, rc *RequestContext, r kmsg
 // groupsAt returns the groups that a node coordinates.
 func (b *Broker) groupsAt(ctx context.Context, rc *RequestContext, node int32, req *kmsg.ListGroupsRequest) (groups []kmsg.ListGroupsResponseGroup, err error) {
 	if node != b.cfg.Cluster.NodeID() {
-		answer, err := b.askCoordinator(ctx, rc, listPermit, node, b.cfg.RequestTimeout, req)
+		answer, err := b.askCoordinator(ctx, rc, access.ListPermit, node, b.cfg.RequestTimeout, req)
 		if err != nil {
 			return nil, group.ErrNotAvailable
 		}

@@ -28,16 +28,10 @@ func init() {
 
 func startSASLHandshake(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (func(context.Context) (kmsg.Response, error), error) {
 	req := r.(*kmsg.SASLHandshakeRequest)
-	c := rc.conn
-	resp := req.ResponseKind().(*kmsg.SASLHandshakeResponse)
-	switch {
-	case c.user == "" || c.expires.IsZero() || rc.Version == 0 || b.cfg.Clock.Now().Sub(c.since) < minBetweenLogins:
+	resp, ok := rc.Session.HandshakeAgain(ctx, req)
+	if !ok {
+		resp = req.ResponseKind().(*kmsg.SASLHandshakeResponse)
 		resp.ErrorCode, _ = b.refusal(rc, kerr.IllegalSaslState)
-	default:
-		c.again = &loginState{c: c}
-		if resp, c.refused = c.again.handshake(req); c.refused != nil {
-			c.logRefusal(ctx, c.user, c.refused)
-		}
 	}
 	return func(context.Context) (kmsg.Response, error) { return resp, nil }, nil
 }

@@ -43,7 +43,7 @@ func handleCreateTopics(b *Broker, ctx context.Context, rc *RequestContext, r km
 
 	img := b.cfg.Cluster.Image()
 	layers := b.configLayers(img)
-	exceeded := rc.mayMutate(6)
+	exceeded := mayMutate(rc, 6)
 	seen := make(map[string]int, len(req.Topics))
 	for i := range req.Topics {
 		seen[req.Topics[i].Topic]++
@@ -91,12 +91,12 @@ func handleCreateTopics(b *Broker, ctx context.Context, rc *RequestContext, r km
 			continue
 		}
 		describeCreated(out, res, layers.DescribeTopic(ask[i].Configs, nil))
-		if !b.sees(rc, auth.DescribeConfigs, auth.Topic, out.Topic) {
+		if !b.guard.Sees(rc.Subject, auth.DescribeConfigs, auth.Topic, out.Topic) {
 			out.NumPartitions, out.ReplicationFactor, out.Configs = -1, -1, []kmsg.CreateTopicsResponseTopicConfig{}
 			out.ConfigErrorCode = kerr.TopicAuthorizationFailed.Code
 		}
 		if !req.ValidateOnly {
-			rc.spend(quota.MutationRate, float64(res.Partitions))
+			rc.Quota.Spend(quota.MutationRate, float64(res.Partitions))
 			warned.of(b.log, out.Topic, nil, ask[i].Configs)
 		}
 		index = max(index, res.Index)

@@ -49,7 +49,7 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *RequestContext, r km
 	}
 	img, errUnknownID := imageWithIDs(b, ctx, topics)
 	disabled := strings.EqualFold(b.configLayers(img).BrokerValue("delete.topic.enable"), "false")
-	exceeded := rc.mayMutate(5)
+	exceeded := mayMutate(rc, 5)
 	dup := findDuplicates(topics, img)
 	var ask []controller.TopicKey
 	var at []int // the index in resp.Topics of each topic in ask
@@ -68,9 +68,9 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *RequestContext, r km
 		if err == nil && !known {
 			err = errUnknownID
 		}
-		if err == nil && !b.may(rc, auth.Delete, auth.Topic, name) {
+		if err == nil && !b.guard.May(rc.Subject, auth.Delete, auth.Topic, name) {
 			err = errTopicAccess
-			if b.sees(rc, auth.Describe, auth.Topic, name) {
+			if b.guard.Sees(rc.Subject, auth.Describe, auth.Topic, name) {
 				out.Topic = &name
 			}
 		}
@@ -106,7 +106,7 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *RequestContext, r km
 			continue
 		}
 		if t := img.TopicsByID.At(res.ID); t != nil {
-			rc.spend(quota.MutationRate, float64(len(t.Partitions)))
+			rc.Quota.Spend(quota.MutationRate, float64(len(t.Partitions)))
 		}
 		index = max(index, res.Index)
 		if out.Topic == nil && res.Name != "" {

@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
@@ -120,7 +121,7 @@ func dropRepeatedDeletes(req *kmsg.DeleteRecordsRequest) {
 type deleteOp struct {
 	b       *Broker
 	rc      *RequestContext
-	may     permit
+	may     access.Permit
 	img     *metadata.Image
 	resp    *kmsg.DeleteRecordsResponse
 	results chan deleted

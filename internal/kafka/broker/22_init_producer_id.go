@@ -84,7 +84,7 @@ func handleInitProducerID(b *Broker, ctx context.Context, rc *RequestContext, r 
 		resp.ProducerID, resp.ProducerEpoch = next.id, next.epoch
 		return resp, nil
 	}
-	if !b.mayProduceIdempotently(rc) {
+	if !b.guard.MayProduceIdempotently(rc.Subject) {
 		resp.ErrorCode, _ = b.refusal(rc, kerr.ClusterAuthorizationFailed)
 		return resp, nil
 	}
@@ -116,8 +116,8 @@ func (b *Broker) initTransactionalProducer(ctx context.Context, rc *RequestConte
 	if id == "" || len(id) > maxTransactionalID || (req.ProducerID < 0) != (req.ProducerEpoch < 0) {
 		return nil, next, kerr.InvalidRequest
 	}
-	may := b.permit(rc, auth.Write, auth.TransactionalID, id)
-	if !may.given {
+	may := b.guard.Permit(rc.Subject, auth.Write, auth.TransactionalID, id)
+	if !may.Given() {
 		return nil, next, kerr.TransactionalIDAuthorizationFailed
 	}
 	if answer, err = b.fromTransactionCoordinator(ctx, rc, may, id, req); answer != nil || err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -69,7 +70,7 @@ func handleOffsetForLeaderEpoch(b *Broker, ctx context.Context, rc *RequestConte
 	return resp, nil
 }
 
-func (b *Broker) epochEnd(ctx context.Context, rc *RequestContext, may permit, img *metadata.Image, rt *kmsg.OffsetForLeaderEpochRequestTopic, rp *kmsg.OffsetForLeaderEpochRequestTopicPartition, op *kmsg.OffsetForLeaderEpochResponseTopicPartition) *kerr.Error {
+func (b *Broker) epochEnd(ctx context.Context, rc *RequestContext, may access.Permit, img *metadata.Image, rt *kmsg.OffsetForLeaderEpochRequestTopic, rp *kmsg.OffsetForLeaderEpochRequestTopicPartition, op *kmsg.OffsetForLeaderEpochResponseTopicPartition) *kerr.Error {
 	at, kerror := b.place(rc, img, rt.Topic, &rt.UnknownTags, rp.Partition)
 	if kerror != nil {
 		return kerror

@@ -88,11 +88,11 @@ func (b *Broker) addPartitions(ctx context.Context, rc *RequestContext, t *kmsg.
 		out.Topics = append(out.Topics, ot)
 	}
 	var err error
-	may := b.permit(rc, auth.Write, auth.TransactionalID, t.TransactionalID)
+	may := b.guard.Permit(rc.Subject, auth.Write, auth.TransactionalID, t.TransactionalID)
 	switch {
 	case b.cfg.Transactions == nil:
 		err = txn.ErrNotAvailable
-	case !may.given:
+	case !may.Given():
 		err, refused = kerr.TransactionalIDAuthorizationFailed, false
 	case t.TransactionalID == "":
 		err, refused = kerr.InvalidRequest, false
@@ -141,7 +141,7 @@ func joinedAt(out kmsg.AddPartitionsToTxnResponseTransaction, answer *kmsg.AddPa
 // mayJoin returns a topic, or the error if its partitions can't join a transaction.
 // Partitions of internal topics are added by coordinators only, not by clients (versions below 4).
 func (b *Broker) mayJoin(rc *RequestContext, img *metadata.Image, topic string) (*metadata.Topic, *kerr.Error) {
-	if !b.may(rc, auth.Write, auth.Topic, topic) || rc.Version < 4 && metadata.IsInternal(topic) {
+	if !b.guard.May(rc.Subject, auth.Write, auth.Topic, topic) || rc.Version < 4 && metadata.IsInternal(topic) {
 		return nil, kerr.TopicAuthorizationFailed
 	}
 	t, k := findTopic(img, false, topic, [16]byte{})

@@ -43,11 +43,11 @@ func handleAddOffsetsToTxn(b *Broker, ctx context.Context, rc *RequestContext, r
 }
 
 func (b *Broker) addOffsets(ctx context.Context, rc *RequestContext, req *kmsg.AddOffsetsToTxnRequest) (kmsg.Response, error) {
-	may := b.permit(rc, auth.Write, auth.TransactionalID, req.TransactionalID)
+	may := b.guard.Permit(rc.Subject, auth.Write, auth.TransactionalID, req.TransactionalID)
 	switch {
-	case !may.given:
+	case !may.Given():
 		return nil, kerr.TransactionalIDAuthorizationFailed
-	case !b.may(rc, auth.Read, auth.Group, req.Group):
+	case !b.guard.May(rc.Subject, auth.Read, auth.Group, req.Group):
 		return nil, kerr.GroupAuthorizationFailed
 	case req.TransactionalID == "":
 		return nil, kerr.InvalidRequest

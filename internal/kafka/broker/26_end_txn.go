@@ -36,9 +36,9 @@ func handleEndTxn(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Req
 	resp := kmsg.NewPtrEndTxnResponse()
 	var answer kmsg.Response
 	var err error
-	may := b.permit(rc, auth.Write, auth.TransactionalID, req.TransactionalID)
+	may := b.guard.Permit(rc.Subject, auth.Write, auth.TransactionalID, req.TransactionalID)
 	switch {
-	case !may.given:
+	case !may.Given():
 		err = kerr.TransactionalIDAuthorizationFailed
 	case req.TransactionalID == "":
 		err = kerr.InvalidRequest

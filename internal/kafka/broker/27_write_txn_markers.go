@@ -34,7 +34,7 @@ func handleWriteTxnMarkers(b *Broker, ctx context.Context, rc *RequestContext, r
 	req := r.(*kmsg.WriteTxnMarkersRequest)
 	resp := kmsg.NewPtrWriteTxnMarkersResponse()
 	var refused error
-	if !b.sees(rc, auth.ClusterAction, auth.Cluster, auth.ClusterName) {
+	if !b.guard.Sees(rc.Subject, auth.ClusterAction, auth.Cluster, auth.ClusterName) {
 		refused = b.mayCluster(rc, auth.Alter)
 	}
 	img := b.cfg.Cluster.Image()

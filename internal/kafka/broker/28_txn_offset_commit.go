@@ -9,6 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -35,11 +36,11 @@ func init() {
 func handleTxnOffsetCommit(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.TxnOffsetCommitRequest)
 	refused := kerr.TransactionalIDAuthorizationFailed
-	may := b.permit(rc, auth.Write, auth.TransactionalID, req.TransactionalID)
-	if may.given {
-		may, refused = b.permit(rc, auth.Read, auth.Group, req.Group), kerr.GroupAuthorizationFailed
+	may := b.guard.Permit(rc.Subject, auth.Write, auth.TransactionalID, req.TransactionalID)
+	if may.Given() {
+		may, refused = b.guard.Permit(rc.Subject, auth.Read, auth.Group, req.Group), kerr.GroupAuthorizationFailed
 	}
-	if !may.given {
+	if !may.Given() {
 		b.metrics.refusal(rc.Key, refused)
 		resp := kmsg.NewPtrTxnOffsetCommitResponse()
 		for i := range req.Topics {
@@ -67,7 +68,7 @@ func refusedTxnCommit(t *kmsg.TxnOffsetCommitRequestTopic, k *kerr.Error) kmsg.T
 	return out
 }
 
-func (b *Broker) commitInTransaction(ctx context.Context, rc *RequestContext, may permit, img *metadata.Image, req *kmsg.TxnOffsetCommitRequest) *kmsg.TxnOffsetCommitResponse {
+func (b *Broker) commitInTransaction(ctx context.Context, rc *RequestContext, may access.Permit, img *metadata.Image, req *kmsg.TxnOffsetCommitRequest) *kmsg.TxnOffsetCommitResponse {
 	answer, err := b.fromCoordinator(ctx, rc, may, req.Group, b.cfg.RequestTimeout, req)
 	if answer != nil {
 		return answer.(*kmsg.TxnOffsetCommitResponse)

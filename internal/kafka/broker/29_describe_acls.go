@@ -37,7 +37,7 @@ func handleDescribeACLs(b *Broker, ctx context.Context, rc *RequestContext, r km
 	}
 	resp := req.ResponseKind().(*kmsg.DescribeACLsResponse)
 	var err error
-	if rc.policy == nil {
+	if rc.Policy == nil {
 		err = coded(kerr.SecurityDisabled, "No Authorizer is configured on the broker")
 	} else {
 		err = b.mayCluster(rc, auth.Describe)

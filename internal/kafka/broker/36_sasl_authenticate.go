@@ -26,21 +26,12 @@ func init() {
 
 func startSASLAuthenticate(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (func(context.Context) (kmsg.Response, error), error) {
 	req := r.(*kmsg.SASLAuthenticateRequest)
-	c := rc.conn
-	resp := req.ResponseKind().(*kmsg.SASLAuthenticateResponse)
-	if c.again == nil {
+	resp, ok := rc.Session.AuthenticateAgain(ctx, req)
+	if !ok {
+		resp = req.ResponseKind().(*kmsg.SASLAuthenticateResponse)
 		resp.SASLAuthBytes = []byte{}
 		resp.ErrorCode, _ = b.refusal(rc, kerr.IllegalSaslState)
 		resp.ErrorMessage = kmsg.StringPtr("SaslAuthenticate request received after successful authentication")
-		return func(context.Context) (kmsg.Response, error) { return resp, nil }, nil
 	}
-	resp, in, err := c.again.authenticate(ctx, req)
-	if err != nil {
-		c.logRefusal(ctx, c.again.claimed, err)
-	}
-	if in || err != nil {
-		c.again = nil
-	}
-	c.refused = err
 	return func(context.Context) (kmsg.Response, error) { return resp, nil }, nil
 }

@@ -36,7 +36,7 @@ func handleCreatePartitions(b *Broker, ctx context.Context, rc *RequestContext, 
 	ctx, cancel := b.adminContext(ctx, req.TimeoutMillis)
 	defer cancel()
 
-	exceeded, before := rc.mayMutate(3), b.cfg.Cluster.Image()
+	exceeded, before := mayMutate(rc, 3), b.cfg.Cluster.Image()
 	seen := make(map[string]int, len(req.Topics))
 	for i := range req.Topics {
 		seen[req.Topics[i].Topic]++
@@ -56,7 +56,7 @@ func handleCreatePartitions(b *Broker, ctx context.Context, rc *RequestContext, 
 		switch {
 		case n > 1:
 			err = coded(kerr.InvalidRequest, "Duplicate topic name.")
-		case !b.may(rc, auth.Alter, auth.Topic, t.Topic):
+		case !b.guard.May(rc.Subject, auth.Alter, auth.Topic, t.Topic):
 			err = kerr.TopicAuthorizationFailed
 		case err == nil:
 			err = exceeded
@@ -83,7 +83,7 @@ func handleCreatePartitions(b *Broker, ctx context.Context, rc *RequestContext, 
 			continue
 		}
 		if known := before.Topics.At(out.Topic); known != nil && !req.ValidateOnly {
-			rc.spend(quota.MutationRate, float64(ask[i].Count)-float64(len(known.Partitions)))
+			rc.Quota.Spend(quota.MutationRate, float64(ask[i].Count)-float64(len(known.Partitions)))
 		}
 		index = max(index, res.Index)
 		grown = append(grown, out.Topic)

@@ -29,8 +29,8 @@ func init() {
 			quick: func(*RequestContext, kmsg.Request) bool { return true },
 			handle: func(b *Broker, _ context.Context, rc *RequestContext, req kmsg.Request) (kmsg.Response, error) {
 				client, reason := auth.Anonymous, kerr.DelegationTokenRequestNotAllowed
-				if rc.who != nil && rc.who.principal != auth.Anonymous {
-					client, reason = rc.who.principal, kerr.DelegationTokenAuthDisabled
+				if rc.Who != nil && rc.Who.Principal != auth.Anonymous {
+					client, reason = rc.Who.Principal, kerr.DelegationTokenAuthDisabled
 				}
 				code, _ := b.refusal(rc, reason)
 				return refuse(req, client, code), nil

@@ -41,8 +41,8 @@ func handleDeleteGroups(b *Broker, ctx context.Context, rc *RequestContext, r km
 func (b *Broker) deleteGroup(ctx context.Context, rc *RequestContext, id string, out *kmsg.DeleteGroupsResponseGroup) {
 	out.Default()
 	out.Group = id
-	may := b.permit(rc, auth.Delete, auth.Group, id)
-	if !may.given {
+	may := b.guard.Permit(rc.Subject, auth.Delete, auth.Group, id)
+	if !may.Given() {
 		out.ErrorCode, _ = b.refusal(rc, kerr.GroupAuthorizationFailed)
 		return
 	}

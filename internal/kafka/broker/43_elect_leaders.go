@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -145,7 +146,7 @@ func (b *Broker) everyPartition(img *metadata.Image) []kmsg.ElectLeadersRequestT
 
 // elect makes the preferred replica of a partition its leader. It returns nil once that replica
 // leads.
-func (b *Broker) elect(ctx context.Context, rc *RequestContext, may permit, img *metadata.Image, topic string, index int32, kind int8) error {
+func (b *Broker) elect(ctx context.Context, rc *RequestContext, may access.Permit, img *metadata.Image, topic string, index int32, kind int8) error {
 	t := img.Topics.At(topic)
 	if t == nil || index < 0 || int(index) >= len(t.Partitions) {
 		return coded(kerr.UnknownTopicOrPartition, "The partition does not exist.")
@@ -197,7 +198,7 @@ func (b *Broker) elect(ctx context.Context, rc *RequestContext, may permit, img 
 }
 
 // handOver makes the current leader's node begin the transfer.
-func (b *Broker) handOver(ctx context.Context, rc *RequestContext, may permit, leader int32, topic string, p *metadata.Partition, to int32) error {
+func (b *Broker) handOver(ctx context.Context, rc *RequestContext, may access.Permit, leader int32, topic string, p *metadata.Partition, to int32) error {
 	if leader == b.cfg.Cluster.NodeID() {
 		if b.cfg.TransferLeadership != nil {
 			b.cfg.TransferLeadership(p.Group, to)

@@ -43,7 +43,7 @@ func handleListPartitionReassignments(b *Broker, ctx context.Context, rc *Reques
 	list := func(t *metadata.Topic, partitions iter.Seq[*metadata.Partition]) {
 		out := kmsg.NewListPartitionReassignmentsResponseTopic()
 		out.Topic = t.Name
-		whole := all && b.sees(rc, auth.Describe, auth.Topic, t.Name)
+		whole := all && b.guard.Sees(rc.Subject, auth.Describe, auth.Topic, t.Name)
 		for p := range partitions {
 			adding, removing := p.Moves()
 			if len(adding)+len(removing) == 0 && !whole {

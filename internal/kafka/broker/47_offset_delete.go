@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
@@ -27,8 +28,8 @@ func init() {
 
 func handleOffsetDelete(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.OffsetDeleteRequest)
-	may := b.permit(rc, auth.Delete, auth.Group, req.Group)
-	if !may.given {
+	may := b.guard.Permit(rc.Subject, auth.Delete, auth.Group, req.Group)
+	if !may.Given() {
 		resp := kmsg.NewPtrOffsetDeleteResponse()
 		resp.ErrorCode, _ = b.refusal(rc, kerr.GroupAuthorizationFailed)
 		return resp, nil
@@ -49,7 +50,7 @@ func handleOffsetDelete(b *Broker, ctx context.Context, rc *RequestContext, r km
 }
 
 // deleteOffsets deletes the offsets that the client may delete.
-func (b *Broker) deleteOffsets(ctx context.Context, rc *RequestContext, may permit, req *kmsg.OffsetDeleteRequest) (*kmsg.OffsetDeleteResponse, error) {
+func (b *Broker) deleteOffsets(ctx context.Context, rc *RequestContext, may access.Permit, req *kmsg.OffsetDeleteRequest) (*kmsg.OffsetDeleteResponse, error) {
 	answer, err := b.fromCoordinator(ctx, rc, may, req.Group, b.cfg.RequestTimeout, req)
 	if answer != nil {
 		return answer.(*kmsg.OffsetDeleteResponse), nil

@@ -48,7 +48,7 @@ func handleDescribeCluster(b *Broker, ctx context.Context, rc *RequestContext, r
 	}
 	describeBucket(b, ctx, rc, &req.UnknownTags, &resp.UnknownTags)
 	describeLinks(b, ctx, rc, &req.UnknownTags, &resp.UnknownTags)
-	if adminapi.Has(&req.UnknownTags, adminapi.ListenerGapsTag) && b.sees(rc, auth.Describe, auth.Cluster, auth.ClusterName) {
+	if adminapi.Has(&req.UnknownTags, adminapi.ListenerGapsTag) && b.guard.Sees(rc.Subject, auth.Describe, auth.Cluster, auth.ClusterName) {
 		adminapi.Put(&resp.UnknownTags, adminapi.ListenerGapsTag, metadata.ListenerGaps(img.Nodes))
 	}
 	describeLetters(b, rc, &req.UnknownTags, &resp.UnknownTags)

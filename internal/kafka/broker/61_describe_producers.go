@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -69,7 +70,7 @@ const producerBytes = 100
 
 // describeProducers describes the producers of a partition, and returns the memory that they take
 // in the answer. It leaves them out if that alone exceeds MaxAnswerBytes.
-func (b *Broker) describeProducers(ctx context.Context, rc *RequestContext, may permit, img *metadata.Image, rt *kmsg.DescribeProducersRequestTopic, index int32, out *kmsg.DescribeProducersResponseTopicPartition) (size int64) {
+func (b *Broker) describeProducers(ctx context.Context, rc *RequestContext, may access.Permit, img *metadata.Image, rt *kmsg.DescribeProducersRequestTopic, index int32, out *kmsg.DescribeProducersResponseTopicPartition) (size int64) {
 	out.Partition = index
 	if err := controller.CheckTopicName(rt.Topic); err != nil {
 		out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
@@ -98,7 +99,7 @@ func (b *Broker) describeProducers(ctx context.Context, rc *RequestContext, may 
 }
 
 // describeProducersAt asks the node that leads the partition.
-func (b *Broker) describeProducersAt(ctx context.Context, rc *RequestContext, may permit, at *place, out *kmsg.DescribeProducersResponseTopicPartition) {
+func (b *Broker) describeProducersAt(ctx context.Context, rc *RequestContext, may access.Permit, at *place, out *kmsg.DescribeProducersResponseTopicPartition) {
 	req := kmsg.NewPtrDescribeProducersRequest()
 	req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: at.topic.Name, Partitions: []int32{out.Partition}}}
 	bind(&req.Topics[0].UnknownTags, at.topic)

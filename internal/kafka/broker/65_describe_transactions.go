@@ -48,9 +48,9 @@ func handleDescribeTransactions(b *Broker, ctx context.Context, rc *RequestConte
 
 // describeTransaction describes one id. outdated says that the metadata may lack txn.Topic wrongly.
 func (b *Broker) describeTransaction(ctx context.Context, rc *RequestContext, id string, outdated bool, out *kmsg.DescribeTransactionsResponseTransactionState) error {
-	may := b.permit(rc, auth.Describe, auth.TransactionalID, id)
+	may := b.guard.Permit(rc.Subject, auth.Describe, auth.TransactionalID, id)
 	switch {
-	case !may.given:
+	case !may.Given():
 		return kerr.TransactionalIDAuthorizationFailed
 	case id == "":
 		return kerr.InvalidRequest
@@ -80,7 +80,7 @@ func (b *Broker) describeTransaction(ctx context.Context, rc *RequestContext, id
 	}
 	seen := out.Topics[:0]
 	for _, t := range out.Topics {
-		if b.sees(rc, auth.Describe, auth.Topic, t.Topic) {
+		if b.guard.Sees(rc.Subject, auth.Describe, auth.Topic, t.Topic) {
 			seen = append(seen, t)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -56,7 +57,7 @@ func handleListTransactions(b *Broker, ctx context.Context, rc *RequestContext, 
 		return resp, nil
 	}
 	resp.TransactionStates = slices.DeleteFunc(all, func(t listedTransaction) bool {
-		return !b.sees(rc, auth.Describe, auth.TransactionalID, t.TransactionalID)
+		return !b.guard.Sees(rc.Subject, auth.Describe, auth.TransactionalID, t.TransactionalID)
 	})
 	return resp, nil
 }
@@ -76,7 +77,7 @@ func (b *Broker) listTransactions(ctx context.Context, rc *RequestContext, req *
 	text := func(t *listedTransaction) int { return len(t.TransactionalID) }
 	return listAll(b, ctx, rc, txn.Topic, text, func(ctx context.Context, node int32) ([]listedTransaction, error) {
 		if node != b.cfg.Cluster.NodeID() {
-			answer, err := b.askPeer(ctx, listPermit, node, req)
+			answer, err := b.askPeer(ctx, access.ListPermit, node, req)
 			resp, _ := answer.(*kmsg.ListTransactionsResponse)
 			if err != nil || resp.ErrorCode != 0 {
 				return nil, fmt.Errorf("%w: node %d has not listed its transactions", txn.ErrNotAvailable, node)

@@ -33,9 +33,9 @@ func init() {
 
 func handleConsumerGroupHeartbeat(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.ConsumerGroupHeartbeatRequest)
-	mayRead := b.sees(rc, auth.Read, auth.Group, req.Group) // memberRequest logs the decision.
+	mayRead := b.guard.Sees(rc.Subject, auth.Read, auth.Group, req.Group) // memberRequest logs the decision.
 	for _, topic := range req.SubscribedTopicNames {
-		if mayRead && !b.may(rc, auth.Describe, auth.Topic, topic) {
+		if mayRead && !b.guard.May(rc.Subject, auth.Describe, auth.Topic, topic) {
 			resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 			resp.ErrorCode, resp.ErrorMessage = b.groupRefusal(rc, kerr.TopicAuthorizationFailed)
 			return resp, nil
@@ -51,7 +51,7 @@ func handleConsumerGroupHeartbeat(b *Broker, ctx context.Context, rc *RequestCon
 			Version: rc.Version, Group: req.Group, Member: req.MemberID, Epoch: req.MemberEpoch, Instance: req.InstanceID, Rack: req.RackID,
 			ClientID: clientID(rc), ClientHost: clientHost(rc), RebalanceTimeout: req.RebalanceTimeoutMillis,
 			Topics: req.SubscribedTopicNames, Regex: req.SubscribedTopicRegex, Assignor: req.ServerAssignor, HasOwned: req.Topics != nil,
-			Sees: b.topicsSeenBy(rc),
+			Sees: b.guard.TopicsSeenBy(rc.Subject),
 		}
 		var owned []consumer.Partition
 		for _, t := range req.Topics {

@@ -56,8 +56,8 @@ func consumerBytes(m *kmsg.ConsumerGroupDescribeResponseGroupMember) int64 {
 func (b *Broker) describeConsumerGroup(ctx context.Context, rc *RequestContext, id string, operations bool, out *kmsg.ConsumerGroupDescribeResponseGroup) {
 	out.Default()
 	out.Group, out.Members = id, []kmsg.ConsumerGroupDescribeResponseGroupMember{}
-	may := b.permit(rc, auth.Describe, auth.Group, id)
-	if !may.given {
+	may := b.guard.Permit(rc.Subject, auth.Describe, auth.Group, id)
+	if !may.Given() {
 		out.ErrorCode, out.ErrorMessage = b.describeRefusal(rc, kerr.GroupAuthorizationFailed)
 		return
 	}
@@ -99,15 +99,15 @@ func (b *Broker) describeConsumerGroup(ctx context.Context, rc *RequestContext, 
 
 // hideConsumerGroup refuses to describe a group with a topic that the client may not describe.
 func (b *Broker) hideConsumerGroup(rc *RequestContext, operations bool, g *kmsg.ConsumerGroupDescribeResponseGroup) {
-	if rc.policy == nil || g.ErrorCode != 0 {
+	if rc.Policy == nil || g.ErrorCode != 0 {
 		return
 	}
 	if operations {
-		g.AuthorizedOperations = b.operationBits(rc, groupOperations, auth.Group, g.Group)
+		g.AuthorizedOperations = b.guard.OperationBits(rc.Subject, groupOperations, auth.Group, g.Group)
 	}
 	for i := range g.Members {
 		for _, t := range slices.Concat(g.Members[i].Assignment.TopicPartitions, g.Members[i].TargetAssignment.TopicPartitions) {
-			if b.may(rc, auth.Describe, auth.Topic, t.Topic) {
+			if b.guard.May(rc.Subject, auth.Describe, auth.Topic, t.Topic) {
 				continue
 			}
 			id := g.Group

@@ -47,7 +47,7 @@ func handleDescribeTopicPartitions(b *Broker, ctx context.Context, rc *RequestCo
 	}
 	names := b.describedTopics(req, img)
 	shown := func(name string) bool {
-		return (name != metadata.MetadataTopic || len(req.Topics) > 0) && b.sees(rc, auth.Describe, auth.Topic, name)
+		return (name != metadata.MetadataTopic || len(req.Topics) > 0) && b.guard.Sees(rc.Subject, auth.Describe, auth.Topic, name)
 	}
 	first := int32(0)
 	if c := req.Cursor; c != nil {
@@ -119,11 +119,11 @@ func page(img *metadata.Image, names []string, shown func(string) bool, partitio
 // withholdDescribed takes the topics from a request that the client may not describe, and returns
 // the answers for them. They have no topic ids, as if the topics did not exist.
 func (b *Broker) withholdDescribed(rc *RequestContext, req *kmsg.DescribeTopicPartitionsRequest) (refused []kmsg.DescribeTopicPartitionsResponseTopic) {
-	if rc.policy == nil {
+	if rc.Policy == nil {
 		return nil
 	}
 	req.Topics = slices.DeleteFunc(slices.Clone(req.Topics), func(t kmsg.DescribeTopicPartitionsRequestTopic) bool {
-		if b.may(rc, auth.Describe, auth.Topic, t.Topic) {
+		if b.guard.May(rc.Subject, auth.Describe, auth.Topic, t.Topic) {
 			return false
 		}
 		refused = append(refused, b.failedTopic(rc, t.Topic, kerr.TopicAuthorizationFailed))
@@ -159,7 +159,7 @@ func (b *Broker) describeTopic(rc *RequestContext, img *metadata.Image, t *metad
 	out := kmsg.NewDescribeTopicPartitionsResponseTopic()
 	name := t.Name
 	out.Topic, out.TopicID, out.IsInternal = &name, t.ID, t.Internal
-	out.AuthorizedOperations = b.operationBits(rc, topicOperations, auth.Topic, name) // the request has no flag to ask; Kafka always says
+	out.AuthorizedOperations = b.guard.OperationBits(rc.Subject, topicOperations, auth.Topic, name) // the request has no flag to ask; Kafka always says
 	for i := from; i < to; i++ {
 		out.Partitions = append(out.Partitions, b.describePartition(rc, img, t.Partitions[i]))
 	}

@@ -44,10 +44,10 @@ func handleShareGroupHeartbeat(b *Broker, ctx context.Context, rc *RequestContex
 }
 
 func shareHeartbeat(b *Broker, ctx context.Context, rc *RequestContext, req *kmsg.ShareGroupHeartbeatRequest) (_ *kmsg.ShareGroupHeartbeatResponse, err error) {
-	hidden := func(topic string) bool { return !b.may(rc, auth.Describe, auth.Topic, topic) }
+	hidden := func(topic string) bool { return !b.guard.May(rc.Subject, auth.Describe, auth.Topic, topic) }
 	var proxied kmsg.Response
 	switch {
-	case b.sees(rc, auth.Read, auth.Group, req.GroupID) && slices.ContainsFunc(req.SubscribedTopicNames, hidden):
+	case b.guard.Sees(rc.Subject, auth.Read, auth.Group, req.GroupID) && slices.ContainsFunc(req.SubscribedTopicNames, hidden):
 		err = kerr.TopicAuthorizationFailed
 	case req.MemberEpoch == 0:
 		proxied, err = b.shares.creatingRequest(ctx, rc, req.GroupID, req)

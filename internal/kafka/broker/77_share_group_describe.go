@@ -38,7 +38,7 @@ func handleShareGroupDescribe(b *Broker, ctx context.Context, rc *RequestContext
 				size += 16 + len(name)
 			}
 			for _, t := range m.Assignment.TopicPartitions {
-				if size += itemBytes + len(t.Topic) + 4*len(t.Partitions); err == nil && !b.may(rc, auth.Describe, auth.Topic, t.Topic) {
+				if size += itemBytes + len(t.Topic) + 4*len(t.Partitions); err == nil && !b.guard.May(rc.Subject, auth.Describe, auth.Topic, t.Topic) {
 					err = kerr.TopicAuthorizationFailed
 				}
 			}
@@ -49,7 +49,7 @@ func handleShareGroupDescribe(b *Broker, ctx context.Context, rc *RequestContext
 		}
 		out.GroupID, out.AuthorizedOperations = ids[i], math.MinInt32
 		if req.IncludeAuthorizedOperations && out.ErrorCode == 0 {
-			out.AuthorizedOperations = b.operationBits(rc, groupOperations, auth.Group, ids[i])
+			out.AuthorizedOperations = b.guard.OperationBits(rc.Subject, groupOperations, auth.Group, ids[i])
 		}
 		return int64(size)
 	})
@@ -79,8 +79,8 @@ func describeShareGroup(b *Broker, ctx context.Context, rc *RequestContext, id s
 // shareDescription returns this node's description of a share group. If another node must be asked
 // instead, it returns nil and sets out to that node's answer. See groupFromCoordinator.
 func shareDescription[G any](b *Broker, ctx context.Context, rc *RequestContext, id string, ask kmsg.Request, out *G, groups func(kmsg.Response) []G) (*share.Description, error) {
-	may := b.permit(rc, auth.Describe, auth.Group, id)
-	if !may.given {
+	may := b.guard.Permit(rc.Subject, auth.Describe, auth.Group, id)
+	if !may.Given() {
 		return nil, kerr.GroupAuthorizationFailed
 	}
 	answer, err := groupFromCoordinator(b, ctx, rc, may, id, ask, groups)

@@ -58,7 +58,7 @@ func handleStreamsGroupHeartbeat(b *Broker, ctx context.Context, rc *RequestCont
 func builtBytes(resp kmsg.Response) int { return 4 * len(resp.AppendTo(nil)) }
 
 func streamsHeartbeat(b *Broker, ctx context.Context, rc *RequestContext, req *kmsg.StreamsGroupHeartbeatRequest) (*kmsg.StreamsGroupHeartbeatResponse, error) {
-	if req.Topology != nil && b.sees(rc, auth.Read, auth.Group, req.Group) { // memberRequest logs the decision.
+	if req.Topology != nil && b.guard.Sees(rc.Subject, auth.Read, auth.Group, req.Group) { // memberRequest logs the decision.
 		if err := checkStreamsTopics(b, rc, streams.TopicsOf(req.Topology)); err != nil {
 			return nil, err
 		}
@@ -114,7 +114,7 @@ func checkStreamsTopics(b *Broker, rc *RequestContext, topics []string) error {
 }
 
 func mayDescribeAll(b *Broker, rc *RequestContext, topics []string) error {
-	if slices.ContainsFunc(topics, func(name string) bool { return !b.may(rc, auth.Describe, auth.Topic, name) }) {
+	if slices.ContainsFunc(topics, func(name string) bool { return !b.guard.May(rc.Subject, auth.Describe, auth.Topic, name) }) {
 		return kerr.TopicAuthorizationFailed
 	}
 	return nil
@@ -122,9 +122,9 @@ func mayDescribeAll(b *Broker, rc *RequestContext, topics []string) error {
 
 // createStreamsTopics creates internal topics, if the client may create them all.
 func createStreamsTopics(b *Broker, ctx context.Context, rc *RequestContext, topics []kmsg.TopicInfo) (err error) {
-	if rc.FromPeer && rc.who != nil {
-		rc.policy = b.policy() // The client's node could not know which topics to check.
-	} else if rc.FromPeer && b.HidesTopics() {
+	if rc.FromPeer && rc.Who != nil {
+		rc.Policy = b.guard.Policy() // The client's node could not know which topics to check.
+	} else if rc.FromPeer && b.guard.HidesTopics() {
 		return errors.New("the client's node does not enforce permissions yet")
 	}
 	var ask []controller.NewTopic
@@ -138,8 +138,8 @@ func createStreamsTopics(b *Broker, ctx context.Context, rc *RequestContext, top
 		}
 		ask = append(ask, nt)
 	}
-	limit := limitOf(b, rc, quota.MutationRate)
-	if limit.Rate > 0 && b.budgets.Wait(b.cfg.Clock.Now(), quota.MutationRate, limit) > 0 {
+	budget := b.guard.Budget(rc.Who, rc.ClientID, quota.MutationRate)
+	if budget.Wait() > 0 {
 		return errMutations
 	}
 	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.AutoCreateWait)
@@ -148,9 +148,8 @@ func createStreamsTopics(b *Broker, ctx context.Context, rc *RequestContext, top
 	var index uint64
 	for _, r := range b.cfg.Controller.CreateTopics(ctx, ask, false) {
 		if r.Err == nil {
-			if limit.Rate > 0 { // The heartbeats are not throttled, or the member would lose its session.
-				b.budgets.Spend(b.cfg.Clock.Now(), quota.MutationRate, limit, float64(r.Partitions))
-			}
+			// The heartbeats are not throttled, or the member would lose its session.
+			budget.Spend(float64(r.Partitions))
 			made, index = append(made, r.Name), max(index, r.Index)
 		} else if !errors.Is(r.Err, controller.ErrTopicExists) {
 			err = cmp.Or(err, r.Err)

@@ -56,7 +56,7 @@ func handleStreamsGroupDescribe(b *Broker, ctx context.Context, rc *RequestConte
 		}
 		d.Group, d.AuthorizedOperations = ids[i], math.MinInt32
 		if req.IncludeAuthorizedOperations && d.ErrorCode == 0 {
-			d.AuthorizedOperations = b.operationBits(rc, groupOperations, auth.Group, ids[i])
+			d.AuthorizedOperations = b.guard.OperationBits(rc.Subject, groupOperations, auth.Group, ids[i])
 		}
 		if req.IncludeTopologyDescription && d.ErrorCode == 0 {
 			d.TopologyDescriptionStatus = notStored
@@ -67,8 +67,8 @@ func handleStreamsGroupDescribe(b *Broker, ctx context.Context, rc *RequestConte
 }
 
 func describeStreamsGroup(b *Broker, ctx context.Context, rc *RequestContext, id string) (*describedStreams, error) {
-	may := b.permit(rc, auth.Describe, auth.Group, id)
-	if !may.given {
+	may := b.guard.Permit(rc.Subject, auth.Describe, auth.Group, id)
+	if !may.Given() {
 		return nil, kerr.GroupAuthorizationFailed
 	}
 	ask := &kmsg.StreamsGroupDescribeRequest{Version: rc.Version, Groups: []string{id}}

@@ -52,7 +52,7 @@ func handleDescribeShareGroupOffsets(b *Broker, ctx context.Context, rc *Request
 		if out.ErrorCode != 0 {
 			return 0
 		}
-		out.Topics = slices.DeleteFunc(out.Topics, func(t topicStarts) bool { return !b.sees(rc, auth.Describe, auth.Topic, t.Topic) })
+		out.Topics = slices.DeleteFunc(out.Topics, func(t topicStarts) bool { return !b.guard.Sees(rc.Subject, auth.Describe, auth.Topic, t.Topic) })
 		restore(&out.Topics, func(t *askedStarts) topicStarts { return withoutStarts(t, kerr.TopicAuthorizationFailed) })
 		for _, t := range out.Topics {
 			size += int64(len(t.Topic) + itemBytes*(1+len(t.Partitions)))

@@ -42,8 +42,8 @@ func handleDeleteShareGroupOffsets(b *Broker, ctx context.Context, rc *RequestCo
 }
 
 func deleteStarts(b *Broker, ctx context.Context, rc *RequestContext, req *kmsg.DeleteShareGroupOffsetsRequest) (*kmsg.DeleteShareGroupOffsetsResponse, error) {
-	may := b.permit(rc, auth.Delete, auth.Group, req.GroupID)
-	if !may.given {
+	may := b.guard.Permit(rc.Subject, auth.Delete, auth.Group, req.GroupID)
+	if !may.Given() {
 		return nil, kerr.GroupAuthorizationFailed
 	}
 	proxied, err := b.fromCoordinator(ctx, rc, may, req.GroupID, b.cfg.RequestTimeout, req)

@@ -18,6 +18,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 )
 
 // allow adds an ACL for a user on all resources of a type that begin with a prefix.
@@ -212,11 +213,11 @@ func BenchmarkPermissionOfAConnection(b *testing.B) {
 		img.BrokerConfigs = map[int32]map[string]string{-1: {config.AuthorizerMode: config.AuthorizerEnforce}}
 	})
 	br := f.nodes[1].b
-	for _, policy := range []*auth.Policy{nil, br.policy()} {
-		rc := &RequestContext{who: newCaller("User:a", "127.0.0.1"), policy: policy}
+	for _, policy := range []*auth.Policy{nil, br.guard.Policy()} {
+		rc := &RequestContext{Subject: access.Subject{Who: access.NewCaller("User:a", "127.0.0.1"), Policy: policy}}
 		b.Run(fmt.Sprint("enforced=", policy != nil), func(b *testing.B) {
 			for b.Loop() {
-				if !br.may(rc, auth.Write, auth.Topic, "topic-77") {
+				if !br.guard.May(rc.Subject, auth.Write, auth.Topic, "topic-77") {
 					b.Fatal("refused")
 				}
 			}
@@ -259,38 +260,6 @@ func TestRefusalsAndGrantsAreLogged(t *testing.T) {
 	}
 	if strings.Contains(log.String(), "guess") {
 		t.Error("a password is in the log")
-	}
-}
-
-// Java writes a link-local address with its zone, and so do the ACLs that come from Kafka.
-func TestADenialForAnAddressWithAZoneApplies(t *testing.T) {
-	topic := auth.Resource{Type: auth.Topic, Name: "t", Pattern: auth.Literal}
-	for _, host := range []string{"fe80::1", "fe80::1%eth0", "fe80:0:0:0:0:0:0:1%2"} {
-		deny := auth.ACL{Resource: topic, Principal: "User:a", Host: host, Operation: auth.Read, Permission: auth.Deny}
-		if err := deny.Check(); err != nil {
-			t.Fatal(err)
-		}
-		allow := deny
-		allow.Host, allow.Permission = auth.Wildcard, auth.Allow
-		p := &auth.Policy{ACLs: (*auth.ACLs)(nil).With([]auth.ACL{allow, deny}, nil)}
-		for from, want := range map[string]bool{"fe80::1%eth0": false, "fe80::2%eth0": true} {
-			if got := newCaller("User:a", from).operations(p, auth.Topic, "t").Has(auth.Read); got != want {
-				t.Errorf("%s: a client at %s may read: %v", deny, from, got)
-			}
-		}
-	}
-}
-
-// A link-local address is unique on one link only. Another machine may have it on another link.
-func TestAPermissionForOneLinkDoesNotApplyOnAnother(t *testing.T) {
-	topic := auth.Resource{Type: auth.Topic, Name: "t", Pattern: auth.Literal}
-	allow := auth.ACL{Resource: topic, Principal: "User:a", Host: "fe80::1%eth0", Operation: auth.Write, Permission: auth.Allow}
-	p := &auth.Policy{ACLs: (*auth.ACLs)(nil).With([]auth.ACL{allow}, nil)}
-	for _, from := range []string{"fe80::1%eth1", ""} {
-		c := newCaller("User:a", from)
-		if c.operations(p, auth.Topic, "t").Has(auth.Write) || p.AllowedOnAny(c.principal, c.host, auth.Write, auth.Topic) {
-			t.Errorf("a client at %q may write: %s", from, p.Rule(c.principal, c.host, auth.Write, auth.Topic, "t"))
-		}
 	}
 }
 

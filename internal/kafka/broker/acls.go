@@ -30,7 +30,7 @@ func knownACL(resource, pattern, operation, permission int8) bool {
 
 // mayChangeACLs returns the error for a client that wants to change ACLs, or nil.
 func (b *Broker) mayChangeACLs(rc *RequestContext) error {
-	if rc.policy == nil {
+	if rc.Policy == nil {
 		return errNoAuthorizer
 	}
 	return b.mayCluster(rc, auth.Alter)
@@ -38,7 +38,7 @@ func (b *Broker) mayChangeACLs(rc *RequestContext) error {
 
 // refuseToGovern logs and returns a refusal for a rule that is no ACL.
 func (b *Broker) refuseToGovern(rc *RequestContext, op auth.Operation, rule string) error {
-	b.audit.Refused(auth.Attempt{Principal: rc.who.principal, Host: rc.who.host, Operation: op.String(), Resource: auth.Cluster.String(), Name: auth.ClusterName},
+	b.cfg.Audit.Refused(auth.Attempt{Principal: rc.Who.Principal, Host: rc.Who.Host, Operation: op.String(), Resource: auth.Cluster.String(), Name: auth.ClusterName},
 		false, func() string { return rule })
 	return coded(kerr.ClusterAuthorizationFailed, rule)
 }
@@ -50,8 +50,8 @@ func (b *Broker) mayChangeUsers(ctx context.Context, rc *RequestContext) func(us
 	if err := b.mayCluster(rc, auth.Alter); err != nil {
 		return func(string) error { return err }
 	}
-	p := rc.policy
-	if p == nil || p.Trial || p.Super[rc.who.principal] {
+	p := rc.Policy
+	if p == nil || p.Trial || p.Super[rc.Who.Principal] {
 		return func(string) error { return nil }
 	}
 	super := map[auth.Principal]bool{}

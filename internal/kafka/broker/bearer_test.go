@@ -132,7 +132,7 @@ func TestASessionEndsWithItsToken(t *testing.T) {
 		reauth string
 		valid  time.Duration
 		want   int64
-	}{{"0", 5 * time.Minute, 300_000}, {"60000", 5 * time.Minute, 60_000}, {"600000", 5 * time.Minute, 300_000}, {"0", 2 * time.Second, minSession.Milliseconds()}} {
+	}{{"0", 5 * time.Minute, 300_000}, {"60000", 5 * time.Minute, 60_000}, {"600000", 5 * time.Minute, 300_000}, {"0", 2 * time.Second, 30_000}} {
 		f.set(config.MaxReauthenticated, x.reauth)
 		if resp := login(f.nodes[1].dial(t, "sasl"), "billing", x.valid); resp.SessionLifetimeMillis != x.want {
 			t.Errorf("%+v: %d ms", x, resp.SessionLifetimeMillis)
@@ -172,7 +172,7 @@ func TestWhereTokensAreOffered(t *testing.T) {
 		if x.set != "" {
 			x.f.set(config.SASLMechanisms, x.set)
 		}
-		if got := x.f.nodes[1].b.mechanisms(x.protocol); slices.Contains(got, auth.OAuthBearer) != x.want {
+		if got := x.f.nodes[1].b.guard.Mechanisms(x.protocol); slices.Contains(got, auth.OAuthBearer) != x.want {
 			t.Errorf("set to %q, %s: %v", x.set, x.protocol, got)
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 )
@@ -125,8 +126,7 @@ type Config struct {
 	Confirm func(ctx context.Context) error
 	// RequireVersion is that of the controller. nil says that all nodes run this release.
 	RequireVersion func(ctx context.Context, version uint32) error
-	// PermissionAge bounds how old the metadata may be by which requests are allowed; default 30 s
-	// (current.go).
+	// PermissionAge bounds how old the metadata may be by which requests are allowed; default 30 s.
 	PermissionAge time.Duration
 	// LeaderChangeAge is how long after a leader change this node forwards misdirected requests,
 	// before it tells clients the new leader; default 5 s.
@@ -144,30 +144,27 @@ type Config struct {
 type RequestContext struct {
 	Key, Version int16
 	ClientID     *string
-	// Listener is the name of the listener, and Mode its configuration.
-	Listener string
-	Mode     ListenerConfig
-	Remote   net.Addr
-	Local    net.Addr
+	// Mode is the configuration of the client's listener.
+	Mode   ListenerConfig
+	Remote net.Addr
 	// FromPeer says that another node asks on behalf of a client. This node must answer without
 	// asking a third one.
 	FromPeer bool
 	peer     int32 // that node
 	// Received is when the last byte of the request arrived.
 	Received time.Time
-	// who identifies the requesting client, and policy holds the permissions. They are nil if
-	// another node asks, and policy is nil while ACLs are off.
-	who    *caller
-	policy *auth.Policy
+	// Subject has the requesting client and its permissions.
+	access.Subject
+	// Session is that of the client's connection to this node. It is nil if another node asks.
+	Session *access.Session
+	// Quota counts the request against the client's quotas.
+	Quota access.Meter
 
 	clientHost string // the client's address as the asking node gave it; empty if the client is connected to this node
 	conn       *conn  // the client's connection to this node; nil if another node asks
 	held       int64  // bytes of answerMemory that the answer holds
 
-	memory int64         // the bytes that the request holds, with its frame
-	timed  bool          // the client has a quota for the time of its requests
-	busy   time.Duration // the request's processor time, if timed
-	wait   time.Duration // how long the client must wait, because it has used up a quota
+	memory int64 // the bytes that the request holds, with its frame
 
 	unanswered bool // the connection ends without an answer (leaveUnanswered)
 }
@@ -184,14 +181,10 @@ type Broker struct {
 	complaints  complaints
 	missing     missingLeaders
 	refusals    refusals
-	inForce     atomic.Pointer[inForce]
 	fromImage
 	shares  *Shares
-	audit   *auth.Audit
-	budgets budgets // of clients with quotas
-	current *recency
-	// passwordChecks has a turn for each password that may be checked at a time.
-	passwordChecks chan struct{}
+	guard   *access.Guard
+	waiting atomic.Int64 // the bytes of the requests in awaitQuota
 
 	// Forwarding to other nodes.
 	connIDs       atomic.Uint64 // starts at a random number, so that other nodes can tell this process from the one before it
@@ -231,7 +224,6 @@ func New(cfg Config) (*Broker, error) {
 		draining:    drainState{ch: make(chan struct{})},
 		sessions:    newSessionCache(cfg.Clock, cfg.FetchSessions, cfg.FetchSessionPartitions, m),
 		producerIDs: newProducerIDs(),
-		audit:       cfg.Audit, passwordChecks: newPasswordChecks(), current: newRecency(cfg.Clock),
 
 		leaderChanges: proxy.LeaderChanges{Clock: cfg.Clock, Age: cfg.LeaderChangeAge},
 		leaderless:    proxy.LeaderChanges{Clock: cfg.Clock, Age: cfg.LeaderWait, Lapse: failuresLapse},
@@ -251,6 +243,10 @@ func New(cfg Config) (*Broker, error) {
 		},
 		proxied: proxiedRequests{answers: capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes/4))},
 	}
+	b.guard = access.New(access.Config{
+		Clock: cfg.Clock, Logger: cfg.Logger, Audit: cfg.Audit, Image: b.image, ConfigLayers: b.configLayers,
+		Tokens: cfg.Tokens, Confirm: cfg.Confirm, PermissionAge: cfg.PermissionAge, Draining: b.draining.ch,
+	})
 	b.shares = newShares(b)
 	var seed [8]byte
 	if _, err := rand.Read(seed[:]); err != nil {
@@ -259,6 +255,9 @@ func New(cfg Config) (*Broker, error) {
 	b.connIDs.Store(binary.BigEndian.Uint64(seed[:]))
 	return b, nil
 }
+
+// image returns this node's current metadata.
+func (b *Broker) image() *metadata.Image { return b.cfg.Cluster.Image() }
 
 func setDefaults(cfg *Config) {
 	if cfg.Clock == nil {

@@ -20,7 +20,7 @@ type Backups interface {
 
 // describeBucket answers the query in the tags of a request, if there are a query and a bucket.
 func describeBucket(b *Broker, ctx context.Context, rc *RequestContext, from, to *kmsg.Tags) {
-	if !adminapi.Has(from, adminapi.BucketTag) || b.cfg.Backups == nil || !b.sees(rc, auth.Describe, auth.Cluster, auth.ClusterName) {
+	if !adminapi.Has(from, adminapi.BucketTag) || b.cfg.Backups == nil || !b.guard.Sees(rc.Subject, auth.Describe, auth.Cluster, auth.ClusterName) {
 		return
 	}
 	q, _ := adminapi.Get[adminapi.BucketQuery](from, adminapi.BucketTag) // An empty field asks for everything.

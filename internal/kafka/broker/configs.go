@@ -19,6 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 )
 
 // This file has the shared code of the APIs that describe or change configs of topics, brokers and
@@ -127,7 +128,7 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *RequestContext, changes [
 			errs[i] = err
 			continue
 		}
-		if enforced(rc.policy) && !rc.policy.Super[rc.who.principal] {
+		if access.Enforced(rc.Policy) && !rc.Policy.Super[rc.Who.Principal] {
 			a = a.withoutAccessConfigs()
 		}
 		ask = append(ask, controller.ConfigChange{

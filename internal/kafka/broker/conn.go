@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
-	"github.com/chronik-go/chronik/internal/auth/quota"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
@@ -25,26 +25,16 @@ var errRequest = errors.New("bad request")
 
 // conn is the broker's state of one connection.
 type conn struct {
-	auth.Connection
-	b    *Broker
-	id   uint64
-	mode ListenerConfig
-
-	// Used by the goroutine that begins requests.
-	who *caller
-	// The rest is set if the client has logged in: by which mechanism, since when, and when it has
-	// to do so again, zero for never.
-	user, mechanism string
-	since, expires  time.Time
-	again           *loginState // nil unless the client is logging in again
-	refused         error       // why the client, which has been answered, may make no further request
+	b       *Broker
+	id      uint64
+	mode    ListenerConfig
+	remote  net.Addr
+	session *access.Session
 
 	unheard  unheard // of produced batches without a route
 	produced bool    // a Produce request was begun, so further ones wait for a quota in hold
 
 	routes proxy.Routes // of produced batches
-	pause  pause        // because of quotas
-	isNew  quota.Limit  // the quota for new connections from the client's address; zero once this connection is counted
 }
 
 // The function types that server.Login, server.Begin and server.Finish describe.
@@ -61,40 +51,21 @@ type (
 // hold is called before each frame is read, and waits while the client has used up a quota.
 func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFunc, hold func(context.Context), closed func()) {
 	c := &conn{
-		Connection: client, b: b, id: b.connIDs.Add(1), mode: b.listenerMode(client.Listener),
+		b: b, remote: client.Remote, id: b.connIDs.Add(1), mode: b.listenerMode(client.Listener),
 		routes: proxy.Routes{Clock: b.cfg.Clock, Incarnations: &b.incarnations},
 	}
 	if a, ok := client.Local.(*net.TCPAddr); ok && c.mode.OneAddress && c.mode.Port == 0 {
 		c.mode.Port = int32(a.Port)
 	}
-	c.who = newCaller(auth.Anonymous, c.host())
-	if client.User != "" {
-		c.user, c.who = client.User, newCaller(auth.User(client.User), c.host())
-		c.who.user, c.who.account = client.User, b.cfg.Cluster.Image().Users.Account(client.User)
-	}
-	if client.Certificate != "" {
-		c.who.principal = auth.User(client.Certificate)
-		if client.Listener != ConsoleListener && client.Listener != olderListener { // there each request connects, and the admin address logs the visitors
-			b.audit.LoggedIn(c.attempt(), "certificate")
-		}
+	c.session = b.guard.Connect(client)
+	// On the console's listeners each request connects, and the admin address logs the visitors.
+	if client.Certificate != "" && client.Listener != ConsoleListener && client.Listener != olderListener {
+		c.session.LogCertificate()
 	}
 	if client.Protocol.SASL() {
-		login = (&loginState{c: c}).take
+		login = (&loginState{c: c, login: c.session.NewLogin()}).take
 	}
-	c.isNew = b.cfg.Cluster.Image().Quotas.ForIP(c.who.host)
-	return login, c.begin, c.hold, func() { b.shares.disconnected(c) }
-}
-
-// host returns the client's IP address.
-func (c *conn) host() string {
-	if c.Remote == nil {
-		return ""
-	}
-	host, _, err := net.SplitHostPort(c.Remote.String())
-	if err != nil {
-		return c.Remote.String()
-	}
-	return host
+	return login, c.begin, c.session.Hold, func() { b.shares.disconnected(c) }
 }
 
 // begin is stage one of a request.
@@ -110,15 +81,15 @@ func (c *conn) begin(ctx context.Context, key, version int16, rest []byte) (fini
 		}
 		return nil, false, notServed(key, version, rest)
 	}
-	if c.user != "" || enforced(c.b.policy()) {
-		if err := c.b.awaitCurrent(ctx); err != nil {
+	if c.session.LoggedIn() || access.Enforced(c.b.guard.Policy()) {
+		if err := c.b.guard.AwaitCurrent(ctx); err != nil {
 			return nil, false, err
 		}
 	}
-	if err := c.checkSession(ctx, key); err != nil {
+	if err := c.session.Check(ctx, key); err != nil {
 		return nil, false, err
 	}
-	policy := c.b.policy()
+	policy := c.b.guard.Policy()
 	if err := a.checkAccess(policy); err != nil {
 		return nil, false, err
 	}
@@ -135,18 +106,18 @@ func (c *conn) begin(ctx context.Context, key, version int16, rest []byte) (fini
 	}
 	call := &call{
 		rc: RequestContext{
-			Key: key, Version: version, ClientID: r.clientID, Listener: c.Listener, Mode: c.mode,
-			Local: c.Local, Remote: c.Remote, Received: c.b.cfg.Clock.Now(), conn: c, who: c.who, policy: policy,
+			Key: key, Version: version, ClientID: r.clientID, Mode: c.mode,
+			Remote: c.remote, Received: c.b.cfg.Clock.Now(), conn: c,
+			Subject: access.Subject{Who: c.session.Caller(), Policy: policy}, Session: c.session, Quota: c.session.Meter(r.clientID),
 			memory: int64(len(rest)) + r.size,
 		},
 		req: r.req, handle: a.handle, size: r.size,
 	}
-	call.rc.timed = call.rc.limit(quota.RequestTime).Rate > 0
 	if err := call.begin(ctx, a, &r); err != nil {
 		c.b.decoded.Release(r.size)
 		return nil, false, err
 	}
-	call.rc.work(call.rc.Received)
+	call.rc.Quota.Work(call.rc.Received)
 	call.quick = a.quick != nil && a.quick(&call.rc, r.req)
 	return call.finish, call.quick, nil
 }
@@ -199,7 +170,7 @@ func (c *call) finish(ctx context.Context) ([]payload.Part, func(), error) {
 	}
 	var resp kmsg.Response
 	var err error
-	began := rc.begin()
+	began := rc.Quota.Begin()
 	if c.second != nil {
 		resp, err = c.second(ctx)
 	} else if err = c.renewPolicy(ctx); err == nil {
@@ -214,16 +185,16 @@ func (c *call) finish(ctx context.Context) ([]payload.Part, func(), error) {
 	}
 	b.metrics.request(rc.Key, b.cfg.Clock.Now().Sub(rc.Received), err)
 	if c.quick {
-		rc.work(began)
+		rc.Quota.Work(began)
 	}
-	rc.spendTime()
+	rc.Quota.SpendTime()
 	if err != nil || resp == nil {
 		b.releaseAbove(rc, 0)
 		return nil, nil, err
 	}
 	resp.SetVersion(rc.Version)
-	if t, ok := resp.(kmsg.SetThrottleResponse); ok && rc.wait > 0 {
-		t.SetThrottle(int32(min((rc.wait+time.Millisecond-1)/time.Millisecond, math.MaxInt32)))
+	if t, ok := resp.(kmsg.SetThrottleResponse); ok && rc.Quota.Throttle() > 0 {
+		t.SetThrottle(int32(min((rc.Quota.Throttle()+time.Millisecond-1)/time.Millisecond, math.MaxInt32)))
 	}
 	parts, release := encode(resp)
 	if h, ok := resp.(*heldResponse); ok {
@@ -245,7 +216,7 @@ var errAbandoned = fmt.Errorf("the client has given up its request: %w", net.Err
 // another node while this one stood still. Its old request would then undo newer ones. A request's
 // context does not end before the connection's reader finds the end of the stream.
 func (rc *RequestContext) abandoned() bool {
-	return rc.conn != nil && rc.conn.Socket != nil && rc.conn.Socket.ClosedByClient()
+	return rc.Session != nil && rc.Session.ClosedByClient()
 }
 
 // administers says whether the API creates, alters or deletes something.
@@ -259,15 +230,15 @@ func (a *api) administers() bool {
 // waited behind earlier ones for any time. An error closes the connection, as in stage one.
 func (c *call) renewPolicy(ctx context.Context) error {
 	b, rc := c.rc.conn.b, &c.rc
-	if rc.who.user != "" || enforced(b.policy()) {
-		if err := b.awaitCurrent(ctx); err != nil {
+	if rc.Who.HasAccount() || access.Enforced(b.guard.Policy()) {
+		if err := b.guard.AwaitCurrent(ctx); err != nil {
 			return err
 		}
 	}
-	if b.loggedOut(rc) {
-		return fmt.Errorf("%w: the user %q was deleted", errLogin, rc.who.user)
+	if err := b.guard.CheckAccount(rc.Who); err != nil {
+		return err
 	}
-	rc.policy = b.policy()
+	rc.Policy = b.guard.Policy()
 	return nil
 }
 
@@ -417,9 +388,9 @@ func (b *Broker) Drain() { b.draining.once.Do(func() { close(b.draining.ch) }) }
 // Close waits for the batches that other nodes have forwarded, and for the broker's background
 // work. Partitions must be closed after it.
 func (b *Broker) Close() {
-	b.current.close()
+	b.guard.Close()
 	b.txnCalls.close()
 	b.shares.close()
 	b.forwarded.Close()
-	b.audit.Flush()
+	b.cfg.Audit.Flush()
 }

@@ -70,7 +70,7 @@ func (b *Broker) AnswerConsole(ctx context.Context, node int32, as auth.Connecti
 		return b.answerConsole(ctx, as, request)
 	}
 	if as.User != "" { // only this node can tell whether the login has ended
-		if err := b.awaitCurrent(ctx); err != nil {
+		if err := b.guard.AwaitCurrent(ctx); err != nil {
 			return nil, err
 		}
 	}

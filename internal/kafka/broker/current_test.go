@@ -13,8 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 )
 
 // A node that is cut off does not hear of changes. After Config.PermissionAge it serves nobody
@@ -77,13 +79,23 @@ func TestACutOffNodeGivesNothingAway(t *testing.T) {
 	until(t, "the node serves again", served)
 }
 
+// skippingClock is the system's clock, whose reading can be moved forward.
+type skippingClock struct {
+	clock.System
+	skipped atomic.Int64 // nanoseconds
+}
+
+func (c *skippingClock) Now() time.Time { return c.System.Now().Add(time.Duration(c.skipped.Load())) }
+
 // A producer keeps its records until a cut-off node serves again. After an orderly end of a new
 // connection, franz-go would take the node for one that requires TLS or SASL.
 func TestProducersOutlastACutOffNode(t *testing.T) {
 	for _, listener := range []string{"one", "sasl"} {
 		t.Run(listener, func(t *testing.T) {
 			var refusals atomic.Int32
+			clk := &skippingClock{}
 			f := newFleet(t, 1, func(_ int32, c *Config) {
+				c.Clock, c.PermissionAge = clk, time.Minute
 				c.Confirm = func(context.Context) error {
 					if refusals.Add(-1) >= 0 {
 						return context.DeadlineExceeded
@@ -114,7 +126,7 @@ func TestProducersOutlastACutOffNode(t *testing.T) {
 				t.Fatal(err)
 			}
 			refusals.Store(30)
-			f.nodes[1].b.current.since.Store(nil)
+			clk.skipped.Add(int64(time.Minute)) // The metadata is too old now.
 			if err := cl.ProduceSync(bounded(t), &kgo.Record{Topic: "t"}).FirstErr(); err != nil {
 				t.Error(err)
 			}
@@ -133,7 +145,7 @@ func TestACutOffNodeForwardsNothingForALogin(t *testing.T) {
 	})
 	f.addUser("alice", "x")
 	request := kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrMetadataRequest(), 7)[4:]
-	for user, want := range map[string]error{"alice": errOutdated, "": nil} {
+	for user, want := range map[string]error{"alice": access.ErrOutdated, "": nil} {
 		if _, err := f.nodes[1].b.AnswerConsole(t.Context(), 2, auth.Connection{User: user}, request); err != want {
 			t.Errorf("user %q: %v", user, err)
 		}

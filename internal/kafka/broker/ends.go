@@ -7,6 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 )
 
 // PartitionEnd is a partition with the offsets that were found for it.
@@ -69,7 +70,7 @@ func (b *Broker) askEnds(ctx context.Context, img *metadata.Image, node int32, t
 		}
 		req.Topics = append(req.Topics, t)
 	}
-	answer, err := b.askPeer(ctx, ownPermit, node, req)
+	answer, err := b.askPeer(ctx, access.OwnPermit, node, req)
 	if err != nil {
 		return // the offsets of the local replicas remain
 	}

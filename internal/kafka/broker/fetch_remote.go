@@ -11,6 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -231,7 +232,7 @@ func (rf *remoteFetch) takeArrived() int32 {
 
 // request returns the request for a node. It must run on the goroutine of the fetch, which changes
 // op during a long poll.
-func (rf *remoteFetch) request(node int32, wait time.Duration, minBytes, maxBytes int) (*kmsg.FetchRequest, permit) {
+func (rf *remoteFetch) request(node int32, wait time.Duration, minBytes, maxBytes int) (*kmsg.FetchRequest, access.Permit) {
 	op := rf.op
 	req := kmsg.NewPtrFetchRequest()
 	req.SetVersion(peerFetchVersion)
@@ -241,11 +242,11 @@ func (rf *remoteFetch) request(node int32, wait time.Duration, minBytes, maxByte
 	if op.starved {
 		req.MaxBytes = 0 // The client still learns of the high watermark and of errors.
 	}
-	may, ordered := permit{}, rf.fitsInOrder(node)
+	may, ordered := access.Permit{}, rf.fitsInOrder(node)
 	last := map[*metadata.Topic]int{} // indices of req.Topics
 	for _, i := range rf.parts[node] {
 		r := &op.reads[i]
-		if !r.may.given {
+		if !r.may.Given() {
 			continue
 		}
 		may = r.may
@@ -283,7 +284,7 @@ func (rf *remoteFetch) fitsInOrder(node int32) bool {
 	return elements <= wire.MaxElements
 }
 
-func (rf *remoteFetch) ask(ctx context.Context, may permit, node int32, req *kmsg.FetchRequest, grace time.Duration) (*kmsg.FetchResponse, error) {
+func (rf *remoteFetch) ask(ctx context.Context, may access.Permit, node int32, req *kmsg.FetchRequest, grace time.Duration) (*kmsg.FetchResponse, error) {
 	b := rf.op.b
 	began := b.cfg.Clock.Now()
 	answer, err := b.askPeer(ctx, may, node, req)

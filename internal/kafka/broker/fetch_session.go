@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/kafka/capacity"
 )
 
 // In a fetch session (KIP-227) a client names its partitions once, and later only its changes to
@@ -68,7 +69,7 @@ type session struct {
 }
 
 // sessionCache bounds the number of sessions and of their partitions. A client that exceeds it is
-// served without a session, and so is one that names a topic longer than maxKeptName.
+// served without a session, and so is one that names a topic longer than capacity.MaxKeptName.
 type sessionCache struct {
 	clk                   clock.Clock
 	maxSessions, maxParts int
@@ -94,7 +95,7 @@ type plan struct {
 // plan returns the partitions of a request and of its session.
 func (sc *sessionCache) plan(req *kmsg.FetchRequest) (*plan, *kerr.Error) {
 	byID := req.Version >= 13
-	overlong := slices.ContainsFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool { return len(t.Topic) > maxKeptName })
+	overlong := slices.ContainsFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool { return len(t.Topic) > capacity.MaxKeptName })
 	if req.Version < 7 || req.SessionEpoch == epochNoSession || req.SessionEpoch == epochNewSession {
 		if req.SessionID != 0 {
 			sc.remove(req.SessionID)

@@ -21,6 +21,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/partition"
@@ -238,7 +239,7 @@ func TestAnAnswerThatIsTooLargeToForwardIsLogged(t *testing.T) {
 	var log bytes.Buffer
 	n.b.log = slog.New(slog.NewTextHandler(&log, nil))
 	req := &kmsg.OffsetFetchRequest{Version: 7, Group: id, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: make([]int32, transport.MaxBodyBytes/4000+1)}}}
-	if _, err := f.nodes[1].b.askPeer(t.Context(), ownPermit, 2, req); err == nil || !strings.Contains(log.String(), "ask for less") {
+	if _, err := f.nodes[1].b.askPeer(t.Context(), access.OwnPermit, 2, req); err == nil || !strings.Contains(log.String(), "ask for less") {
 		t.Errorf("%v, and the log has %q", err, log.String())
 	}
 	if held := n.b.proxied.answers.InUse(); held != 0 {

@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -98,20 +97,6 @@ func TestABatchForAHangingNodeDoesNotKeepItsAnsweredRequest(t *testing.T) {
 		t.Errorf("%d bytes are kept", kept)
 	}
 	runtime.KeepAlive(deliver)
-}
-
-// A client needs no permission to be refused, and the answers last as long as its connection.
-func TestAConnectionKeepsNoOverlongNamesOfResources(t *testing.T) {
-	who, policy, before := newCaller("User:a", "127.0.0.1"), &auth.Policy{}, liveHeap()
-	for i := range maxKept {
-		if who.operations(policy, auth.Topic, fmt.Sprintf("%0*d", wire.MaxString, i)).Has(auth.Describe) {
-			t.Fatal("allowed")
-		}
-	}
-	if kept := liveHeap() - before; kept > maxKept*wire.MaxString/4 {
-		t.Errorf("%d bytes are kept", kept)
-	}
-	runtime.KeepAlive(who)
 }
 
 // A batch keeps its transactional id while it waits for the coordinator, after the answer too.

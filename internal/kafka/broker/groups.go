@@ -16,6 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -39,7 +40,7 @@ func wait[T any](b *Broker, ctx context.Context, bound time.Duration, start func
 func waitAtRest[T any](b *Broker, ctx context.Context, rc *RequestContext, start func(done func(T, error))) (T, error) {
 	o := &future[T]{}
 	start(o.set)
-	defer rc.rest(rc.begin())
+	defer rc.Quota.Rest(rc.Quota.Begin())
 	return o.await(b, ctx, b.cfg.RequestTimeout)
 }
 
@@ -119,7 +120,7 @@ func (b *Broker) presentImage(ctx context.Context) (*metadata.Image, error) {
 
 // askCoordinator forwards a client's request to another node. The error is one that the client can
 // be answered with.
-func (b *Broker) askCoordinator(ctx context.Context, rc *RequestContext, may permit, node int32, bound time.Duration, req kmsg.Request) (kmsg.Response, error) {
+func (b *Broker) askCoordinator(ctx context.Context, rc *RequestContext, may access.Permit, node int32, bound time.Duration, req kmsg.Request) (kmsg.Response, error) {
 	if rc.abandoned() {
 		return nil, group.ErrNotCoordinator
 	}
@@ -158,7 +159,7 @@ const (
 // fromCoordinator forwards req to the group's coordinator if that is necessary, and returns the
 // answer. If answer is nil, this node must answer: with err if that is set, otherwise from its own
 // groups.
-func (b *Broker) fromCoordinator(ctx context.Context, rc *RequestContext, may permit, id string, bound time.Duration, req kmsg.Request) (answer kmsg.Response, err error) {
+func (b *Broker) fromCoordinator(ctx context.Context, rc *RequestContext, may access.Permit, id string, bound time.Duration, req kmsg.Request) (answer kmsg.Response, err error) {
 	if b.cfg.Groups == nil {
 		return nil, group.ErrNotAvailable
 	}
@@ -167,7 +168,7 @@ func (b *Broker) fromCoordinator(ctx context.Context, rc *RequestContext, may pe
 
 // fromLeader is like fromCoordinator. The coordinator is the leader of p, a partition of an
 // internal topic. p is nil if that topic does not exist yet.
-func (b *Broker) fromLeader(ctx context.Context, rc *RequestContext, may permit, p *metadata.Partition, bound time.Duration, req kmsg.Request) (answer kmsg.Response, err error) {
+func (b *Broker) fromLeader(ctx context.Context, rc *RequestContext, may access.Permit, p *metadata.Partition, bound time.Duration, req kmsg.Request) (answer kmsg.Response, err error) {
 	if p == nil {
 		if rc.Mode.OneAddress && !rc.FromPeer {
 			return nil, group.ErrNotCoordinator
@@ -201,8 +202,8 @@ func (b *Broker) fromLeader(ctx context.Context, rc *RequestContext, may permit,
 // memberRequest is fromCoordinator for the requests of a group's members, which need permission to
 // read the group.
 func (b *Broker) memberRequest(ctx context.Context, rc *RequestContext, id string, bound time.Duration, req kmsg.Request) (answer kmsg.Response, err error) {
-	may := b.permit(rc, auth.Read, auth.Group, id)
-	if !may.given {
+	may := b.guard.Permit(rc.Subject, auth.Read, auth.Group, id)
+	if !may.Given() {
 		return nil, kerr.GroupAuthorizationFailed
 	}
 	return b.fromCoordinator(ctx, rc, may, id, bound, req)
@@ -210,7 +211,7 @@ func (b *Broker) memberRequest(ctx context.Context, rc *RequestContext, id strin
 
 // groupFromCoordinator is fromCoordinator for an API whose requests name many groups: req names
 // this group alone, and groups returns the groups of the answer.
-func groupFromCoordinator[G any](b *Broker, ctx context.Context, rc *RequestContext, may permit, id string, req kmsg.Request, groups func(kmsg.Response) []G) (answer *G, err error) {
+func groupFromCoordinator[G any](b *Broker, ctx context.Context, rc *RequestContext, may access.Permit, id string, req kmsg.Request, groups func(kmsg.Response) []G) (answer *G, err error) {
 	resp, err := b.fromCoordinator(ctx, rc, may, id, b.cfg.RequestTimeout, req)
 	if resp == nil {
 		return nil, err

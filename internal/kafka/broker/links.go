@@ -22,7 +22,7 @@ type Links interface {
 
 // describeLinks answers the query in the tags of a request, if there is one.
 func describeLinks(b *Broker, ctx context.Context, rc *RequestContext, from, to *kmsg.Tags) {
-	if !adminapi.Has(from, adminapi.LinksTag) || b.cfg.Links == nil || !b.sees(rc, auth.Describe, auth.Cluster, auth.ClusterName) {
+	if !adminapi.Has(from, adminapi.LinksTag) || b.cfg.Links == nil || !b.guard.Sees(rc.Subject, auth.Describe, auth.Cluster, auth.ClusterName) {
 		return
 	}
 	if q, err := adminapi.Get[adminapi.LinkQuery](from, adminapi.LinksTag); err == nil {
@@ -46,7 +46,7 @@ func executeLinkCommand(b *Broker, ctx context.Context, rc *RequestContext, from
 	if err == nil {
 		result, err = b.cfg.Links.Execute(ctx, cmd)
 	}
-	if p := b.policy(); cmd.Settings.ACLs && (p == nil || p.Trial) {
+	if p := b.guard.Policy(); cmd.Settings.ACLs && (p == nil || p.Trial) {
 		result.Notes = append(result.Notes, "this cluster does not enforce ACLs, so every client may read the mirrors: create the users, and run chronik acl mode enforce")
 	}
 	if log := (changeLog{b: b, rc: rc}); err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/partition"
 )
@@ -103,7 +104,7 @@ func confirmLeaders(b *Broker, ctx context.Context, img *metadata.Image, t *meta
 		work = append(work, func() {
 			ask := &kmsg.ListOffsetsRequestTopicPartition{Partition: int32(i), CurrentLeaderEpoch: l.Epoch, Timestamp: partition.TimestampLatest}
 			var end kmsg.ListOffsetsResponseTopicPartition
-			if l.Node < 0 || b.listOffset(ctx, rc, ownPermit, img, topic, ask, 0, &end) != nil {
+			if l.Node < 0 || b.listOffset(ctx, rc, access.OwnPermit, img, topic, ask, 0, &end) != nil {
 				errs[i] = fmt.Errorf("%w: %s-%d has no confirmed leader", coord.ErrNotAvailable, t.Name, i)
 			}
 		})

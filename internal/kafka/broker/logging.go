@@ -86,8 +86,8 @@ func (b *Broker) changedTopics(rc *RequestContext, what string, names []string) 
 	if len(names) > loggedNames {
 		args = append(args, "and_others", len(names)-loggedNames)
 	}
-	if rc.who != nil {
-		args = append(args, "by", rc.who.principal)
+	if rc.Who != nil {
+		args = append(args, "by", rc.Who.Principal)
 	}
 	b.log.Info(what, append(args, "host", clientHost(rc))...)
 }
@@ -109,24 +109,24 @@ func (l *changeLog) Info(message string, args ...any) {
 
 // Also logs another line about the last change, if that change has a line.
 func (l *changeLog) Also(message string, args ...any) {
-	if l.changes <= loggedNames || l.b.audit.Own() {
-		l.b.audit.Changed(message, append(args, l.by()...)...)
+	if l.changes <= loggedNames || l.b.cfg.Audit.Own() {
+		l.b.cfg.Audit.Changed(message, append(args, l.by()...)...)
 	}
 }
 
 // end logs how many changes have no line.
 func (l *changeLog) end() {
-	if others := l.changes - loggedNames; others > 0 && !l.b.audit.Own() {
-		l.b.audit.Changed("the same request has made more changes of this kind", append([]any{"others", others}, l.by()...)...)
+	if others := l.changes - loggedNames; others > 0 && !l.b.cfg.Audit.Own() {
+		l.b.cfg.Audit.Changed("the same request has made more changes of this kind", append([]any{"others", others}, l.by()...)...)
 	}
 }
 
 // by returns the log fields for the principal and the address of the client that makes the changes.
 func (l *changeLog) by() []any {
-	if l.rc.who == nil {
+	if l.rc.Who == nil {
 		return nil // another node has asked, or a test
 	}
-	return []any{"by", l.rc.who.principal, "host", l.rc.who.host}
+	return []any{"by", l.rc.Who.Principal, "host", l.rc.Who.Host}
 }
 
 // configs logs how the configs of a resource have changed: before and after are those that are set

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 )
 
 // A transactional id that is refused for good is logged, and a client that repeats its request does
@@ -66,7 +67,7 @@ func TestChangesOfTopicsAreOneLine(t *testing.T) {
 func TestManyChangesOfOneRequestAreAFewLines(t *testing.T) {
 	var log bytes.Buffer
 	f := newDryFleet(t, 1, func(_ int32, c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
-	changes := changeLog{b: f.nodes[1].b, rc: &RequestContext{who: newCaller("User:ann", "")}}
+	changes := changeLog{b: f.nodes[1].b, rc: &RequestContext{Subject: access.Subject{Who: access.NewCaller("User:ann", "")}}}
 	for i := range 100_000 {
 		changes.Info("ACL deleted", "acl", i)
 	}

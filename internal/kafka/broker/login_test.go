@@ -97,14 +97,14 @@ func TestClientsLogInByEachMechanism(t *testing.T) {
 func TestPlainNeedsTLSUnlessItIsConfigured(t *testing.T) {
 	f := newFleet(t, 1)
 	b := f.nodes[1].b
-	if got := b.mechanisms(config.SASLPlaintext); slices.Contains(got, auth.Plain) || len(got) != 2 {
+	if got := b.guard.Mechanisms(config.SASLPlaintext); slices.Contains(got, auth.Plain) || len(got) != 2 {
 		t.Errorf("without TLS: %v", got)
 	}
-	if got := b.mechanisms(config.SASLSSL); !slices.Contains(got, auth.Plain) {
+	if got := b.guard.Mechanisms(config.SASLSSL); !slices.Contains(got, auth.Plain) {
 		t.Errorf("with TLS: %v", got)
 	}
 	f.set(config.SASLMechanisms, "PLAIN")
-	if got := b.mechanisms(config.SASLPlaintext); !slices.Equal(got, []string{auth.Plain}) {
+	if got := b.guard.Mechanisms(config.SASLPlaintext); !slices.Equal(got, []string{auth.Plain}) {
 		t.Errorf("configured: %v", got)
 	}
 }
@@ -247,7 +247,7 @@ func TestClientsLogInAgainBeforeTheirTimeIsOver(t *testing.T) {
 			case <-answered:
 				return
 			default:
-				now.Advance(loginDelay)
+				now.Advance(100 * time.Millisecond)
 				runtime.Gosched()
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 )
 
@@ -44,8 +45,8 @@ func TestListsOfTheMetadataCount(t *testing.T) {
 			moving.Partitions = append(moving.Partitions, p)
 		}
 	})
-	b, admin := f.nodes[1].b, newCaller(auth.User("admin"), "")
-	policy := &auth.Policy{Super: map[auth.Principal]bool{admin.principal: true}}
+	b, admin := f.nodes[1].b, access.NewCaller(auth.User("admin"), "")
+	policy := &auth.Policy{Super: map[auth.Principal]bool{admin.Principal: true}}
 	for _, req := range []kmsg.Request{
 		&kmsg.DescribeACLsRequest{Version: 1, ResourceType: 1, ResourcePatternType: 1, Operation: 1, PermissionType: 1}, // any
 		&kmsg.ListPartitionReassignmentsRequest{},
@@ -55,7 +56,7 @@ func TestListsOfTheMetadataCount(t *testing.T) {
 	} {
 		b.answers = capacity.NewLimit(clock.NewSim(time.Unix(0, 0)), 1<<30)
 		b.answers.Add(1 << 30)
-		rc := &RequestContext{Key: req.Key(), Version: req.GetVersion(), who: admin, policy: policy}
+		rc := &RequestContext{Key: req.Key(), Version: req.GetVersion(), Subject: access.Subject{Who: admin, Policy: policy}}
 		name, before := apiName(req.Key()), liveHeap()
 		var resp kmsg.Response
 		done := make(chan error, 1)

@@ -188,8 +188,10 @@ func (b *Broker) handleReadable(ctx context.Context, body []byte) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
-	if b.current.refuses() && b.awaitCurrent(ctx) != nil {
-		return nil, errOutdated
+	if b.guard.Outdated() {
+		if err := b.guard.AwaitCurrent(ctx); err != nil {
+			return nil, err
+		}
 	}
 	poll := b.cfg.Partitions.NewPoll()
 	defer poll.Cancel()

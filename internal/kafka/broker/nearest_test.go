@@ -20,9 +20,9 @@ import (
 
 // newRackFleet returns three nodes in the racks r1 to r3, and a topic of three partitions that node
 // 1 leads.
-func newRackFleet(t *testing.T) (*fleet, *metadata.Topic, *clock.Sim) {
+func newRackFleet(t *testing.T, edit ...func(int32, *Config)) (*fleet, *metadata.Topic, *clock.Sim) {
 	clk := clock.NewSim(time.Unix(1_700_000_000, 0))
-	f := newFleet(t, 3, func(_ int32, c *Config) { c.Clock, c.RackAware = clk, true })
+	f := newFleet(t, 3, slices.Insert(edit, 0, func(_ int32, c *Config) { c.Clock, c.RackAware = clk, true })...)
 	f.edit(func() {
 		for id, n := range f.img.Nodes {
 			n.Rack = "r" + string('0'+rune(id))
@@ -95,7 +95,7 @@ func TestConsumersAreSentToAReplicaInTheirRack(t *testing.T) {
 // The leader serves a consumer itself if no replica in the consumer's rack can.
 func TestConsumersStayWithTheLeader(t *testing.T) {
 	for name, prepare := range map[string]func(f *fleet, topic *metadata.Topic){
-		"the selector is not set": func(f *fleet, _ *metadata.Topic) { f.nodes[1].b.cfg.RackAware = false },
+		"the selector is not set": func(*fleet, *metadata.Topic) {},
 		"the node is down":        func(f *fleet, _ *metadata.Topic) { f.edit(func() { f.dead[2] = true }) },
 		"the node has no replica": func(f *fleet, _ *metadata.Topic) { f.nodes[2].hosted = func(string, int32) bool { return false } },
 		"the replica is leaving": func(f *fleet, topic *metadata.Topic) {
@@ -109,14 +109,20 @@ func TestConsumersStayWithTheLeader(t *testing.T) {
 		"the node can't confirm permissions": func(f *fleet, topic *metadata.Topic) {
 			f.set(config.SuperUsers, string(auth.Anonymous))
 			f.set(config.AuthorizerMode, config.AuthorizerEnforce)
-			f.nodes[2].b.cfg.Confirm = func(context.Context) error { return context.DeadlineExceeded }
 			c := f.nodes[2].dial(t)
 			c.send(12, rackReq(topic, "r2", 0))
 			c.closed()
 		},
 		"the node is of an older release": func(f *fleet, _ *metadata.Topic) { f.edit(func() { f.unasked = 2 }) },
 	} {
-		f, topic, _ := newRackFleet(t)
+		f, topic, _ := newRackFleet(t, func(id int32, c *Config) {
+			switch {
+			case name == "the selector is not set" && id == 1:
+				c.RackAware = false
+			case name == "the node can't confirm permissions" && id == 2:
+				c.Confirm = func(context.Context) error { return context.DeadlineExceeded }
+			}
+		})
 		prepare(f, topic)
 		if got := preferred(ask[*kmsg.FetchResponse](f.nodes[1].dial(t), 12, rackReq(topic, "r2", 0))); !slices.Equal(got, []int32{-1}) {
 			t.Errorf("%s: %v", name, got)

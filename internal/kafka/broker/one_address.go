@@ -12,6 +12,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -83,7 +84,7 @@ func (b *Broker) imageWith(ctx context.Context, rc *RequestContext, has func(*me
 	if !rc.Mode.OneAddress || has(img) {
 		return img, false
 	}
-	defer rc.rest(rc.begin())
+	defer rc.Quota.Rest(rc.Quota.Begin())
 	return latestImage(b, ctx)
 }
 
@@ -108,7 +109,7 @@ func (b *Broker) nodeNamed(rc *RequestContext, img *metadata.Image, broker strin
 
 // fromFront forwards a request about a broker itself, for example its configs or directories, to
 // frontNode in one-address mode. answer is nil if this node must answer.
-func (b *Broker) fromFront(ctx context.Context, rc *RequestContext, may permit, req kmsg.Request) (answer kmsg.Response, err error) {
+func (b *Broker) fromFront(ctx context.Context, rc *RequestContext, may access.Permit, req kmsg.Request) (answer kmsg.Response, err error) {
 	front := b.frontNode(b.cfg.Cluster.Image())
 	if !rc.Mode.OneAddress || rc.FromPeer || front == b.cfg.Cluster.NodeID() || !b.cfg.Cluster.Live(front) {
 		return nil, nil
@@ -185,7 +186,7 @@ func topicAsked(rc *RequestContext, img *metadata.Image, name string, tags *kmsg
 
 // askLeader forwards a request about one partition to the node that leads it. parts returns the
 // partitions of the answer.
-func askLeader[P any](b *Broker, ctx context.Context, may permit, node int32, req kmsg.Request, parts func(kmsg.Response) []P) (*P, error) {
+func askLeader[P any](b *Broker, ctx context.Context, may access.Permit, node int32, req kmsg.Request, parts func(kmsg.Response) []P) (*P, error) {
 	answer, err := b.askPeer(ctx, may, node, req)
 	if err != nil {
 		return nil, coded(kerr.NotLeaderForPartition, err.Error())

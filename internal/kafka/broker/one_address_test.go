@@ -23,6 +23,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
@@ -103,10 +104,11 @@ func TestOneAddressTakesBatchesForATopicThatTheNodeHasYetToHearOf(t *testing.T) 
 }
 
 // The node that answers a forwarded request does not check permissions. So a request may be
-// forwarded only with a permit, and only access.go may make permits.
+// forwarded only with a permit, and only access/permit.go may make permits.
 func TestOnlyDecisionsMakePermits(t *testing.T) {
-	files, err := filepath.Glob("*.go")
-	if err != nil || len(files) == 0 {
+	const makes, forwards = "../access/permit.go", "../broker/peer.go"
+	files, err := filepath.Glob("../*/*.go")
+	if err != nil || !slices.Contains(files, makes) || !slices.Contains(files, forwards) {
 		t.Fatal(files, err)
 	}
 	for _, name := range files {
@@ -120,12 +122,12 @@ func TestOnlyDecisionsMakePermits(t *testing.T) {
 		ast.Inspect(f, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.CompositeLit:
-				if id, ok := n.Type.(*ast.Ident); ok && id.Name == "permit" && len(n.Elts) > 0 && name != "access.go" {
+				if id, ok := n.Type.(*ast.Ident); ok && id.Name == "Permit" && len(n.Elts) > 0 && name != makes {
 					t.Errorf("%s makes a permit", name)
 				}
 			case *ast.SelectorExpr:
-				if id, ok := n.X.(*ast.Ident); ok && id.Name == "proxy" && n.Sel.Name == "Ask" && name != "peer.go" {
-					t.Errorf("%s forwards requests past askPeer", name)
+				if id, ok := n.X.(*ast.Ident); ok && id.Name == "proxy" && n.Sel.Name == "Ask" && name != forwards {
+					t.Errorf("%s forwards requests without a permit", name)
 				}
 			case *ast.AssignStmt:
 				for _, to := range n.Lhs {
@@ -152,10 +154,10 @@ func (c counted) Call(context.Context, int32, uint16, []byte) ([]byte, error) {
 
 func TestNothingIsForwardedWithoutADecision(t *testing.T) {
 	f := newFleet(t, 2)
-	if _, err := f.nodes[1].b.askPeer(t.Context(), permit{}, 2, kmsg.NewPtrListGroupsRequest()); !errors.Is(err, errNoPermit) {
+	if _, err := f.nodes[1].b.askPeer(t.Context(), access.Permit{}, 2, kmsg.NewPtrListGroupsRequest()); !errors.Is(err, errNoPermit) {
 		t.Errorf("without a decision: %v", err)
 	}
-	if _, err := f.nodes[1].b.askPeer(t.Context(), listPermit, 2, kmsg.NewPtrListGroupsRequest()); err != nil {
+	if _, err := f.nodes[1].b.askPeer(t.Context(), access.ListPermit, 2, kmsg.NewPtrListGroupsRequest()); err != nil {
 		t.Errorf("with one: %v", err)
 	}
 }

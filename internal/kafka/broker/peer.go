@@ -12,6 +12,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/quota"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/raft/transport"
@@ -37,23 +38,23 @@ type proxiedRequests struct {
 const maxProxied, maxProxiedPolls = 4096, 3072
 
 // askPeer sends req to a node and returns its answer.
-func (b *Broker) askPeer(ctx context.Context, may permit, node int32, req kmsg.Request) (kmsg.Response, error) {
+func (b *Broker) askPeer(ctx context.Context, may access.Permit, node int32, req kmsg.Request) (kmsg.Response, error) {
 	return b.ask(ctx, may, node, nil, req)
 }
 
 // askPeerAs is askPeer for an API whose answer depends on the client's identity.
-func (b *Broker) askPeerAs(ctx context.Context, rc *RequestContext, may permit, node int32, req kmsg.Request) (kmsg.Response, error) {
+func (b *Broker) askPeerAs(ctx context.Context, rc *RequestContext, may access.Permit, node int32, req kmsg.Request) (kmsg.Response, error) {
 	client := &proxy.Client{ID: clientID(rc), Host: clientHost(rc)}
 	creates := req.Key() == int16(kmsg.StreamsGroupHeartbeat)
 	decides := creates || req.Key() == int16(kmsg.ConsumerGroupHeartbeat) && b.cfg.Cluster.Image().Secured()
-	if rc.who != nil && (decides && b.HidesTopics() || creates && rc.limit(quota.MutationRate).Rate > 0) {
-		client.Principal = string(rc.who.principal)
+	if rc.Who != nil && (decides && b.guard.HidesTopics() || creates && rc.Quota.Budget(quota.MutationRate).Limited()) {
+		client.Principal = string(rc.Who.Principal)
 	}
 	return b.ask(ctx, may, node, client, req)
 }
 
-func (b *Broker) ask(ctx context.Context, may permit, node int32, client *proxy.Client, req kmsg.Request) (kmsg.Response, error) {
-	if !may.given {
+func (b *Broker) ask(ctx context.Context, may access.Permit, node int32, client *proxy.Client, req kmsg.Request) (kmsg.Response, error) {
+	if !may.Given() {
 		return nil, errNoPermit
 	}
 	return proxy.Ask(ctx, b.cfg.Forwarder, node, client, req, apis[req.Key()].answer)
@@ -102,10 +103,10 @@ func (b *Broker) HandleCall(ctx context.Context, from int32, method uint16, body
 	if c := asked.Client; c != nil {
 		rc.ClientID, rc.clientHost = &c.ID, c.Host
 		if c.Principal != "" {
-			if err := b.awaitCurrent(ctx); err != nil {
+			if err := b.guard.AwaitCurrent(ctx); err != nil {
 				return nil, err
 			}
-			rc.who = newCaller(auth.Principal(c.Principal), strings.TrimPrefix(c.Host, "/"))
+			rc.Who = access.NewCaller(auth.Principal(c.Principal), strings.TrimPrefix(c.Host, "/"))
 		}
 	}
 	defer b.releaseAbove(rc, 0)

@@ -115,7 +115,7 @@ func TestAFirstRequestWaitsForASharedQuotaAndIsStored(t *testing.T) {
 			f, clk := quotaFleet(t, map[quota.Kind]float64{quota.ProduceRate: 1000})
 			topic, n := f.topic("t", 1), f.nodes[1]
 			ask[*kmsg.ProduceResponse](n.dial(t), 9, produceReq(topic, 0, batch(t, strings.Repeat("x", int(x.used)), 1), 1))
-			n.b.budgets.waiting.Add(x.others)
+			n.b.waiting.Add(x.others)
 			c, req, pending := n.dial(t), produceReq(topic, 0, batch(t, "a", 1), x.acks), clk.Pending()
 			req.TimeoutMillis = x.timeout
 			id := c.send(9, req)
@@ -136,7 +136,7 @@ func TestAFirstRequestWaitsForASharedQuotaAndIsStored(t *testing.T) {
 					t.Errorf("%+v", resp)
 				}
 			}
-			if left := n.b.budgets.waiting.Load() - x.others; left != 0 {
+			if left := n.b.waiting.Load() - x.others; left != 0 {
 				t.Errorf("%d bytes still count as waiting", left)
 			}
 		})
@@ -189,18 +189,22 @@ func TestWaitsAreNotCountedAsWork(t *testing.T) {
 	}
 
 	b := f.nodes[1].b
-	rc := &RequestContext{timed: true, conn: &conn{b: b}}
-	began := rc.begin()
+	rc := &RequestContext{Quota: b.guard.Connect(auth.Connection{}).Meter(nil)}
+	began := rc.Quota.Begin()
+	if began.IsZero() {
+		t.Fatal("the request is not timed")
+	}
 	answered := make(chan error)
 	go func() {
 		_, err := waitAtRest(b, t.Context(), rc, func(done func(int, error)) { clk.AfterFunc(20*time.Second, func() { done(1, nil) }) })
-		rc.work(began)
+		rc.Quota.Work(began)
+		rc.Quota.SpendTime()
 		answered <- err
 	}()
 	until(t, "the coordinator is asked, and its answer awaited", func() bool { return clk.Pending() >= pending+2 })
 	clk.Advance(20 * time.Second)
-	if err := <-answered; err != nil || rc.busy != 0 {
-		t.Errorf("a heartbeat that a coordinator has answered late has taken %s of a processor (%v)", rc.busy, err)
+	if err := <-answered; err != nil || rc.Quota.Throttle() != 0 {
+		t.Errorf("a heartbeat that a coordinator has answered late makes its client wait for %s (%v)", rc.Quota.Throttle(), err)
 	}
 }
 
@@ -342,15 +346,5 @@ func TestQuotasAreChangedAndDescribed(t *testing.T) {
 	}
 	if l := f.nodes[1].Image().Quotas.ForIP(netip.MustParseAddr("10.0.0.1")); l.Rate != 5 {
 		t.Errorf("%+v", l)
-	}
-}
-
-// The wall clock may be set back by an hour, and a client that has used up its quota must not wait
-// for an hour then.
-func TestAPauseHasTheMonotonicClock(t *testing.T) {
-	var p pause
-	p.extend(time.Now().Add(time.Hour))
-	if s := p.until.Load().String(); !strings.Contains(s, " m=") {
-		t.Errorf("the pause ends at %s, by the wall clock only", s)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord/group/share"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 )
 
 // This file decides where dead letters may go. A letter copies from one topic to another, so the
@@ -38,7 +39,7 @@ func directsLetters(edits []config.Op, after config.Values) bool {
 // stores none. It refuses a client that may not direct the letters. The director is stored also
 // while ACLs are off, so that they apply to the letters once they are enforced.
 func checkDirector(b *Broker, ctx context.Context, rc *RequestContext, img *metadata.Image, a alteration) (metadata.Director, error) {
-	if a.kind != kmsg.ConfigResourceTypeGroupConfig || rc.who == nil {
+	if a.kind != kmsg.ConfigResourceTypeGroupConfig || rc.Who == nil {
 		return metadata.Director{}, nil
 	}
 	set, err := b.altered(img, a)
@@ -54,23 +55,23 @@ func checkDirector(b *Broker, ctx context.Context, rc *RequestContext, img *meta
 			return metadata.Director{}, err
 		}
 	}
-	d := metadata.Director{Principal: rc.who.principal}
-	if rc.who.host.IsValid() {
-		d.Host = rc.who.host.String()
+	d := metadata.Director{Principal: rc.Who.Principal}
+	if rc.Who.Host.IsValid() {
+		d.Host = rc.Who.Host.String()
 	}
 	return d, nil
 }
 
 // mayDirect returns the error for a client that wants a group's dead letters in a topic, or nil.
 func mayDirect(b *Broker, ctx context.Context, rc *RequestContext, group, letters string) error {
-	if rc.policy == nil || rc.policy.Super[rc.who.principal] {
+	if rc.Policy == nil || rc.Policy.Super[rc.Who.Principal] {
 		return nil
 	}
-	if !b.may(rc, auth.Write, auth.Topic, letters) {
+	if !b.guard.May(rc.Subject, auth.Write, auth.Topic, letters) {
 		return coded(kerr.TopicAuthorizationFailed, fmt.Sprintf("Directing dead letters to %s needs the permission Write on that topic.", shortName(letters)))
 	}
 	for _, jobs := range topicsOfJobs(b, ctx, group) {
-		if !b.may(rc, auth.Read, auth.Topic, jobs) { // The client may not know the topic's name either.
+		if !b.guard.May(rc.Subject, auth.Read, auth.Topic, jobs) { // The client may not know the topic's name either.
 			return coded(kerr.TopicAuthorizationFailed, "Directing dead letters needs the permission Read on all topics of the group's jobs.")
 		}
 	}
@@ -103,7 +104,7 @@ func topicsOfJobs(b *Broker, ctx context.Context, group string) (topics []string
 		return topics
 	}
 	ask := &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}}
-	answer, err := b.askPeer(ctx, ownPermit, node, ask)
+	answer, err := b.askPeer(ctx, access.OwnPermit, node, ask)
 	if err != nil {
 		return nil
 	}
@@ -126,8 +127,8 @@ func routeOfLetters(b *Broker, img *metadata.Image, group, jobs string) letterRo
 	return letterRoute{group: group, jobs: jobs, letters: cfg.String(config.DeadLetterTopic), copies: cfg.Bool(config.DeadLetterCopy)}
 }
 
-// decider is Broker.may, which logs its refusals, or Broker.sees.
-type decider func(rc *RequestContext, op auth.Operation, kind auth.ResourceType, name string) bool
+// decider is access.Guard.May, which logs its refusals, or access.Guard.Sees.
+type decider func(s access.Subject, op auth.Operation, kind auth.ResourceType, name string) bool
 
 // refusal says why letters can't take the route. It returns nil if they can, also if their topic
 // must be created first. policy is nil while ACLs are off.
@@ -137,7 +138,7 @@ func (r letterRoute) refusal(img *metadata.Image, layers config.Layers, policy *
 	}
 	d, directed := metadata.DirectorOf(layers.Cluster, r.group, r.letters)
 	if directed {
-		as := &RequestContext{policy: policy, who: newCaller(d.Principal, d.Host)}
+		as := access.Subject{Who: access.NewCaller(d.Principal, d.Host), Policy: policy}
 		const lacks = "%s has directed the letters of group %q, and lacks the permission %s on topic %q"
 		if !may(as, auth.Write, auth.Topic, r.letters) {
 			return fmt.Errorf(lacks, d.Principal, shortName(r.group), auth.Write, shortName(r.letters))
@@ -148,7 +149,7 @@ func (r letterRoute) refusal(img *metadata.Image, layers config.Layers, policy *
 	}
 	t := img.Topics.At(r.letters)
 	if t == nil && strings.EqualFold(layers.BrokerValue(config.DeadLetterAutoCreate), "true") {
-		if directed && r.copies && enforced(policy) && policy.Open(r.letters) && !policy.Open(r.jobs) {
+		if directed && r.copies && access.Enforced(policy) && policy.Open(r.letters) && !policy.Open(r.jobs) {
 			return fmt.Errorf("topic %q needs an ACL before it is created, or everyone could read the jobs there", shortName(r.letters))
 		}
 		return nil
@@ -170,7 +171,7 @@ func describeLetters(b *Broker, rc *RequestContext, from, to *kmsg.Tags) {
 	}
 	img := b.cfg.Cluster.Image()
 	status := adminapi.LettersStatus{Refused: refusedRoutes(b, rc, img, q.Jobs)}
-	if q.Unchecked && b.sees(rc, auth.DescribeConfigs, auth.Cluster, auth.ClusterName) {
+	if q.Unchecked && b.guard.Sees(rc.Subject, auth.DescribeConfigs, auth.Cluster, auth.ClusterName) {
 		status.Unchecked = uncheckedLetters(img)
 	}
 	adminapi.Put(to, adminapi.LettersTag, status)
@@ -181,15 +182,15 @@ func describeLetters(b *Broker, rc *RequestContext, from, to *kmsg.Tags) {
 func refusedRoutes(b *Broker, rc *RequestContext, img *metadata.Image, jobs map[string][]string) map[string]map[string]string {
 	refused, count := map[string]map[string]string{}, 0
 	for group, topics := range jobs {
-		if !b.sees(rc, auth.Describe, auth.Group, group) {
+		if !b.guard.Sees(rc.Subject, auth.Describe, auth.Group, group) {
 			continue
 		}
 		for _, topic := range topics {
 			route := routeOfLetters(b, img, group, topic)
-			if route.letters == "" || img.Topics.At(topic) == nil || !b.sees(rc, auth.Describe, auth.Topic, topic) {
+			if route.letters == "" || img.Topics.At(topic) == nil || !b.guard.Sees(rc.Subject, auth.Describe, auth.Topic, topic) {
 				continue
 			}
-			err := route.refusal(img, b.configLayers(img), rc.policy, b.sees)
+			err := route.refusal(img, b.configLayers(img), rc.Policy, b.guard.Sees)
 			if err == nil {
 				continue
 			}

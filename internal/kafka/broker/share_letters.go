@@ -177,7 +177,7 @@ func (l *deadLetters) step(job letterJob) (more bool, err error) {
 
 // topic returns the topic at the end of a route, if letters may go there. It may create the topic.
 func (l *deadLetters) topic(ctx context.Context, img *metadata.Image, route letterRoute) (*metadata.Topic, error) {
-	if err := route.refusal(img, l.b.configLayers(img), l.b.policy(), l.b.may); err != nil {
+	if err := route.refusal(img, l.b.configLayers(img), l.b.guard.Policy(), l.b.guard.May); err != nil {
 		return nil, wrongLetterTopic{err}
 	}
 	if t := img.Topics.At(route.letters); t != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
@@ -26,7 +27,7 @@ import (
 type shareRequest struct {
 	b      *Broker
 	rc     *RequestContext
-	may    permit
+	may    access.Permit
 	member partition.ShareMember
 	config *shareConfig
 	epoch  int32
@@ -104,8 +105,8 @@ func (op *shareRequest) begin() error {
 		return coded(kerr.InvalidRequest, "the group id is empty or too long")
 	}
 	var err error
-	switch op.may = op.b.permit(op.rc, auth.Read, auth.Group, m.Group); {
-	case !op.may.given:
+	switch op.may = op.b.guard.Permit(op.rc.Subject, auth.Read, auth.Group, m.Group); {
+	case !op.may.Given():
 		err = kerr.GroupAuthorizationFailed
 	case m.ID == "" || len(m.ID) > consumer.MaxName:
 		err = coded(kerr.InvalidRequest, "the member id is empty or too long")
@@ -147,7 +148,7 @@ func (op *shareRequest) find(img *metadata.Image, p *sharePart) *kerr.Error {
 	if k != nil {
 		return k
 	}
-	if !op.b.may(op.rc, auth.Read, auth.Topic, t.Name) {
+	if !op.b.guard.May(op.rc.Subject, auth.Read, auth.Topic, t.Name) {
 		return kerr.TopicAuthorizationFailed
 	}
 	at, k := findPartition(t, p.Index)

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 )
 
 const (
@@ -194,7 +195,7 @@ func (s *Shares) release(mode ListenerConfig, se *shareSession) {
 	for _, p := range se.parts {
 		op.part(p)
 	}
-	op.may = ownPermit
+	op.may = access.OwnPermit
 	op.resolve(op.parts)
 	if op.beginAcks(); mode.OneAddress {
 		s.start(func() { op.finishAcks(s.ctx) })

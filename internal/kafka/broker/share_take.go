@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
@@ -42,7 +43,7 @@ func (t *shareTake) run(ctx context.Context) {
 	clk, until := t.b.cfg.Clock, t.rc.Received.Add(t.maxWait())
 	t.resolve(t.b.shares.sessions.addWanted(t.shareRequest))
 	var spent bool
-	if t.maxBytes, spent = t.rc.fetchAllowance(min(max(int(t.fetch.MaxBytes), 0), maxShareBytes)); spent || len(t.wanted) == 0 {
+	if t.maxBytes, spent = t.rc.Quota.FetchAllowance(min(max(int(t.fetch.MaxBytes), 0), maxShareBytes)); spent || len(t.wanted) == 0 {
 		return
 	}
 	defer t.unwatch()
@@ -74,7 +75,7 @@ func (t *shareTake) run(ctx context.Context) {
 			break
 		}
 	}
-	t.rc.spend(quota.FetchRate, float64(t.bytes))
+	t.rc.Quota.Spend(quota.FetchRate, float64(t.bytes))
 	t.b.metrics.fetched.Add(float64(t.bytes))
 	if se := t.session; se != nil {
 		if se.failing.Store(t.bytes == 0 && t.failed()); t.bytes > 0 && se.ended.Load() {
@@ -112,10 +113,10 @@ func (t *shareTake) allowed(ctx context.Context) bool {
 		return false
 	case rc.FromPeer:
 		return true
-	case (enforced(rc.policy) || rc.who.user != "") && b.awaitCurrent(ctx) != nil:
+	case (access.Enforced(rc.Policy) || rc.Who.HasAccount()) && b.guard.AwaitCurrent(ctx) != nil:
 		return false
 	}
-	return b.policy() == rc.policy && !b.loggedOut(rc)
+	return b.guard.Policy() == rc.Policy && !b.guard.LoggedOut(rc.Who)
 }
 
 // takeAny takes records from the first node that has any. It returns false for lack of memory.
@@ -156,7 +157,7 @@ type localDelivery struct {
 }
 
 func (t *shareTake) lockHere(parts []*sharePart, maxBytes int) (got []localDelivery) {
-	defer t.rc.work(t.rc.begin())
+	defer t.rc.Quota.Work(t.rc.Quota.Begin())
 	take := share.Take{Member: t.member.ID, Via: t.member.Via, Most: int64(t.fetch.MaxRecords), Exact: t.fetch.ShareAcquireMode == 1}
 	lacking := min(t.minBytes, maxBytes/2) // Whole batches seldom add up to maxBytes.
 	for _, p := range parts {

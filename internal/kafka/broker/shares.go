@@ -109,7 +109,7 @@ func neverRequired(b *Broker, ctx context.Context, version uint32) bool {
 
 // creatingRequest is memberRequest for a request that may create a share group.
 func (s *Shares) creatingRequest(ctx context.Context, rc *RequestContext, id string, req kmsg.Request) (kmsg.Response, error) {
-	if s.b.sees(rc, auth.Read, auth.Group, id) {
+	if s.b.guard.Sees(rc.Subject, auth.Read, auth.Group, id) {
 		if len(id) > share.MaxID {
 			return nil, coded(kerr.InvalidGroupID, fmt.Sprintf("the id of a share group has at most %d bytes", share.MaxID))
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/cluster/metadata/metadatatest"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 )
 
 // A request waits behind the earlier ones of its connection, and a JoinGroup can take as long as
@@ -81,7 +82,7 @@ func TestOnlySuperUsersUndoChangesOfSuperUsers(t *testing.T) {
 		for _, name := range []string{config.AuthorizerMode, config.SuperUsers, config.AllowWithoutACL} {
 			a.edits = append(a.edits, config.Op{Kind: config.OpSet, Name: name, Value: kmsg.StringPtr(known[name])})
 		}
-		rc := &RequestContext{policy: b.policy(), who: newCaller("User:operator", "127.0.0.1")}
+		rc := &RequestContext{Subject: access.Subject{Who: access.NewCaller("User:operator", "127.0.0.1"), Policy: b.guard.Policy()}}
 		if err := b.alterConfigs(t.Context(), rc, []alteration{a}, false)[0]; err != nil {
 			t.Fatal(err)
 		}
@@ -125,7 +126,7 @@ func TestMetadataOnANodeThatCatchesUp(t *testing.T) {
 	req := &kmsg.MetadataRequest{Version: 12, AllowAutoTopicCreation: true}
 	req.Topics = []kmsg.MetadataRequestTopic{{TopicID: c.Image().Topics.At("secret").ID}, {Topic: kmsg.StringPtr("deleted")}}
 	policy := &auth.Policy{ACLs: (*auth.ACLs)(nil).With([]auth.ACL{describe}, nil)}
-	rc := &RequestContext{Key: req.Key(), Version: 12, policy: policy, who: newCaller(auth.Anonymous, "127.0.0.1")}
+	rc := &RequestContext{Key: req.Key(), Version: 12, Subject: access.Subject{Who: access.NewCaller(auth.Anonymous, "127.0.0.1"), Policy: policy}}
 	resp, err := handleMetadata(b, t.Context(), rc, req)
 	if err != nil {
 		t.Fatal(err)
@@ -141,8 +142,8 @@ func TestMetadataOnANodeThatCatchesUp(t *testing.T) {
 // AlterConfigs replaces all configs of a resource. Kafka has no authorization configs among those
 // for all brokers, so its clients do not repeat them. Their absence must not turn ACLs off.
 func TestAlterConfigsKeepsTheAccessConfigsThatItOmits(t *testing.T) {
-	access := map[string]string{config.AuthorizerMode: config.AuthorizerEnforce, config.SuperUsers: "User:root", config.AllowWithoutACL: "false"}
-	latest := maps.Clone(access)
+	kept := map[string]string{config.AuthorizerMode: config.AuthorizerEnforce, config.SuperUsers: "User:root", config.AllowWithoutACL: "false"}
+	latest := maps.Clone(kept)
 	latest["log.retention.ms"] = "60000"
 	for name, known := range map[string]map[string]string{"a current node": latest, "a node that lags": {"log.retention.ms": "60000"}} {
 		for _, set := range []map[string]string{{}, {"log.retention.bytes": "1000000"}} {
@@ -153,13 +154,13 @@ func TestAlterConfigsKeepsTheAccessConfigsThatItOmits(t *testing.T) {
 			for name, value := range set {
 				a.edits = append(a.edits, config.Op{Kind: config.OpSet, Name: name, Value: &value})
 			}
-			rc := &RequestContext{policy: b.policy(), who: newCaller("User:root", "127.0.0.1")}
+			rc := &RequestContext{Subject: access.Subject{Who: access.NewCaller("User:root", "127.0.0.1"), Policy: b.guard.Policy()}}
 			if err := b.alterConfigs(t.Context(), rc, []alteration{a}, false)[0]; err != nil {
 				t.Fatal(err)
 			}
 			asked := c.alters[0][0]
 			got, err := config.AlterBroker(alteration{replace: asked.Replace}.base(latest), asked.Ops, config.Layers{})
-			want := maps.Clone(access)
+			want := maps.Clone(kept)
 			if maps.Copy(want, set); err != nil || !maps.Equal(got, want) {
 				t.Errorf("%s, %v: the configs become %v, want %v (error %v)", name, set, got, want, err)
 			}
@@ -185,7 +186,7 @@ func TestAlterConfigsThatNamesAnAccessConfigRemovesOmittedGrants(t *testing.T) {
 			for name, value := range set {
 				a.edits = append(a.edits, config.Op{Kind: config.OpSet, Name: name, Value: &value})
 			}
-			rc := &RequestContext{policy: b.policy(), who: newCaller("User:root", "127.0.0.1")}
+			rc := &RequestContext{Subject: access.Subject{Who: access.NewCaller("User:root", "127.0.0.1"), Policy: b.guard.Policy()}}
 			if err := b.alterConfigs(t.Context(), rc, []alteration{a}, false)[0]; err != nil {
 				t.Fatal(err)
 			}

@@ -16,6 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -23,10 +24,10 @@ import (
 // a node of the cluster (config.AdmitsStrangers): nodes are not asked for permissions. A cluster
 // that enforces ACLs already goes on, and its nodes log an error.
 func (b *Broker) checkStrangers(ctx context.Context, img *metadata.Image, a alteration) error {
-	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" || b.accessSettings(img).mode == config.AuthorizerEnforce {
+	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" || b.guard.Settings(img).Mode == config.AuthorizerEnforce {
 		return nil
 	}
-	if next, err := b.accessAfter(img, a); err != nil || next.mode != config.AuthorizerEnforce {
+	if next, err := b.accessAfter(img, a); err != nil || next.Mode != config.AuthorizerEnforce {
 		return err
 	}
 	open, err := b.openNodes(ctx, img)
@@ -87,13 +88,13 @@ func (b *Broker) configOfNode(ctx context.Context, node int32, name string) (val
 	req.SetVersion(4)
 	req.IncludeSynonyms = true
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(node)), ConfigNames: []string{name}}}
-	answer, err := b.askPeer(ctx, ownPermit, node, req)
+	answer, err := b.askPeer(ctx, access.OwnPermit, node, req)
 	// A node that has just started may be live before this node has connected to it.
 	for errors.Is(err, transport.ErrPeerDown) && b.cfg.Cluster.Live(node) && ctx.Err() == nil {
 		next, stop := clock.After(b.cfg.Clock, reachPause)
 		clock.Select(b.cfg.Clock, next, ctx.Done())
 		stop()
-		answer, err = b.askPeer(ctx, ownPermit, node, req)
+		answer, err = b.askPeer(ctx, access.OwnPermit, node, req)
 	}
 	if _, refused := errors.AsType[*transport.RemoteError](err); refused && b.cfg.Forwarder.PeerVersion(node) < transport.ConsoleVersion {
 		return nil, nil // nodes of an earlier release answer such a request only to clients

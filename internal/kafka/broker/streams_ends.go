@@ -7,6 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/coord/group/streams"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
@@ -21,7 +22,7 @@ func changelogEnds(b *Broker, ctx context.Context, tasks []streams.Changelogs) (
 	list := func(topic string, index int32, timestamp int64) (int64, bool) {
 		var out kmsg.ListOffsetsResponseTopicPartition
 		ask := &kmsg.ListOffsetsRequestTopicPartition{Partition: index, CurrentLeaderEpoch: -1, Timestamp: timestamp}
-		ok := ctx.Err() == nil && b.listOffset(ctx, rc, ownPermit, b.cfg.Cluster.Image(), &kmsg.ListOffsetsRequestTopic{Topic: topic}, ask, 0, &out) == nil
+		ok := ctx.Err() == nil && b.listOffset(ctx, rc, access.OwnPermit, b.cfg.Cluster.Image(), &kmsg.ListOffsetsRequestTopic{Topic: topic}, ask, 0, &out) == nil
 		return out.Offset, ok && out.ErrorCode == 0
 	}
 	for _, t := range tasks {

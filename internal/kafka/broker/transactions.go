@@ -16,6 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
@@ -308,7 +309,7 @@ func (b *Broker) handleEnd(ctx context.Context, body []byte) ([]byte, error) {
 // fromTransactionCoordinator forwards a request about a transactional id to the coordinator if that
 // is necessary, and returns the answer. If answer is nil, this node must answer: with err if that
 // is set, otherwise from its own coordinator.
-func (b *Broker) fromTransactionCoordinator(ctx context.Context, rc *RequestContext, may permit, id string, req kmsg.Request) (answer kmsg.Response, err error) {
+func (b *Broker) fromTransactionCoordinator(ctx context.Context, rc *RequestContext, may access.Permit, id string, req kmsg.Request) (answer kmsg.Response, err error) {
 	if b.cfg.Transactions == nil {
 		return nil, txn.ErrNotAvailable
 	}

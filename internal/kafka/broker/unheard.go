@@ -1,6 +1,10 @@
 package broker
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/chronik-go/chronik/internal/kafka/capacity"
+)
 
 // In one-address mode this node may lack a partition that the client knows, and fail to get the
 // latest metadata (imageWith). It then refuses the batch with an error that clients retry. Such a
@@ -11,13 +15,8 @@ import "errors"
 var errUnheard = errors.New("a batch was refused before this node knew its partition, " +
 	"and the client must send its batches again in order")
 
-const (
-	// maxUnheard bounds the partitions that a connection remembers. One more closes it.
-	maxUnheard = 1024
-	// maxKeptName is above the length of any topic's name. Connections and fetch sessions keep no
-	// longer one.
-	maxKeptName = 255
-)
+// maxUnheard bounds the partitions that a connection remembers. One more closes it.
+const maxUnheard = 1024
 
 // unheard has the partitions for which a connection's batches were refused by metadata that may
 // have been out of date.
@@ -41,7 +40,7 @@ func (c *produceCall) mayOvertake(outdated bool) bool {
 			switch {
 			case t != nil && int(k.index) < len(t.Partitions):
 				u.closing = u.closing || u.parts[k]
-			case !outdated, u.parts[k], len(k.topic) > maxKeptName:
+			case !outdated, u.parts[k], len(k.topic) > capacity.MaxKeptName:
 			case len(u.parts) >= maxUnheard:
 				u.closing = true
 			case u.parts == nil:

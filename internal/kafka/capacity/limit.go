@@ -135,3 +135,7 @@ func (l *Limit) InUse() int64 {
 	defer l.mu.Unlock()
 	return l.used
 }
+
+// MaxKeptName is above the length of any topic's name. Connections and fetch sessions keep no longer
+// name of a client's choice.
+const MaxKeptName = 255

@@ -1,4 +1,4 @@
-package broker
+package access
 
 import (
 	"context"
@@ -44,16 +44,16 @@ func (c *recency) close() {
 	c.asks.Wait()
 }
 
-// refuses says whether the last question has left the metadata too old to decide about clients.
-func (c *recency) refuses() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.outdated
+// Outdated says whether the last question has left the metadata too old to decide about clients.
+func (g *Guard) Outdated() bool {
+	g.current.mu.Lock()
+	defer g.current.mu.Unlock()
+	return g.current.outdated
 }
 
-// errOutdated closes the connection of a client whose permissions may have changed. The client goes
+// ErrOutdated closes the connection of a client whose permissions may have changed. The client goes
 // to another node, or tries again.
-var errOutdated error = outdatedError{}
+var ErrOutdated error = outdatedError{}
 
 type outdatedError struct{}
 
@@ -64,56 +64,53 @@ func (outdatedError) Error() string {
 // Overloaded tells internal/kafka/server that the request itself was valid.
 func (outdatedError) Overloaded() bool { return true }
 
-// enforced says whether requests are refused by a policy.
-func enforced(p *auth.Policy) bool { return p != nil && !p.Trial }
-
 // CurrentPolicy returns the policy for a request that does not come by Kafka's protocol, nil while
 // ACLs are off. It fails if the node's metadata matters for the client, and may be too old.
-func CurrentPolicy(ctx context.Context, b *Broker, loggedIn bool) (*auth.Policy, error) {
-	if loggedIn || enforced(b.policy()) {
-		if err := b.awaitCurrent(ctx); err != nil {
+func (g *Guard) CurrentPolicy(ctx context.Context, loggedIn bool) (*auth.Policy, error) {
+	if loggedIn || Enforced(g.Policy()) {
+		if err := g.AwaitCurrent(ctx); err != nil {
 			return nil, err
 		}
 	}
-	return b.policy(), nil
+	return g.Policy(), nil
 }
 
-// awaitCurrent returns nil once this node's metadata is recent enough to decide about a client,
+// AwaitCurrent returns nil once this node's metadata is recent enough to decide about a client,
 // which it mostly is. It waits for a third of Config.PermissionAge at most.
-func (b *Broker) awaitCurrent(ctx context.Context) error {
-	if b.cfg.Confirm == nil {
+func (g *Guard) AwaitCurrent(ctx context.Context) error {
+	if g.cfg.Confirm == nil {
 		return nil
 	}
-	age := b.metadataAge()
-	if age < b.cfg.PermissionAge/3 {
+	age := g.metadataAge()
+	if age < g.cfg.PermissionAge/3 {
 		return nil
 	}
-	answered := b.confirm()
-	if age < b.cfg.PermissionAge {
+	answered := g.confirm()
+	if age < g.cfg.PermissionAge {
 		return nil
 	}
-	expired, stop := clock.After(b.cfg.Clock, b.cfg.PermissionAge/3)
+	expired, stop := clock.After(g.cfg.Clock, g.cfg.PermissionAge/3)
 	defer stop()
-	clock.Select(b.cfg.Clock, answered, expired, b.draining.ch, ctx.Done())
-	if b.metadataAge() < b.cfg.PermissionAge {
+	clock.Select(g.cfg.Clock, answered, expired, g.cfg.Draining, ctx.Done())
+	if g.metadataAge() < g.cfg.PermissionAge {
 		return nil
 	}
-	return errOutdated
+	return ErrOutdated
 }
 
 // metadataAge returns how old this node's metadata is at most.
-func (b *Broker) metadataAge() time.Duration {
-	since := b.current.since.Load()
+func (g *Guard) metadataAge() time.Duration {
+	since := g.current.since.Load()
 	if since == nil {
-		return b.cfg.PermissionAge
+		return g.cfg.PermissionAge
 	}
-	return b.cfg.Clock.Now().Sub(*since)
+	return g.cfg.Clock.Now().Sub(*since)
 }
 
 // confirm finds out how recent the metadata is, unless that is under way. answered is closed after
 // it.
-func (b *Broker) confirm() (answered <-chan struct{}) {
-	c := b.current
+func (g *Guard) confirm() (answered <-chan struct{}) {
+	c := g.current
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.asking != nil {
@@ -126,24 +123,24 @@ func (b *Broker) confirm() (answered <-chan struct{}) {
 	}
 	c.asking = done
 	c.asks.Go(func() {
-		ctx, cancel := clock.WithTimeout(c.ctx, b.cfg.Clock, b.cfg.PermissionAge/3)
+		ctx, cancel := clock.WithTimeout(c.ctx, g.cfg.Clock, g.cfg.PermissionAge/3)
 		defer cancel()
-		asked := b.cfg.Clock.Now()
-		err := b.cfg.Confirm(ctx)
+		asked := g.cfg.Clock.Now()
+		err := g.cfg.Confirm(ctx)
 		if err == nil {
 			c.since.Store(&asked)
 		}
 		c.mu.Lock()
 		c.asking = nil
 		was := c.outdated
-		c.outdated = err != nil && (was || b.metadataAge() >= b.cfg.PermissionAge)
+		c.outdated = err != nil && (was || g.metadataAge() >= g.cfg.PermissionAge)
 		now := c.outdated
 		c.mu.Unlock()
 		switch {
 		case now && !was && c.ctx.Err() == nil:
-			b.log.Warn("clients are not served, because this node can't find out whether their permissions have changed", "error", err)
+			g.cfg.Logger.Warn("clients are not served, because this node can't find out whether their permissions have changed", "error", err)
 		case was && !now:
-			b.log.Info("clients are served again: this node knows their present permissions")
+			g.cfg.Logger.Info("clients are served again: this node knows their present permissions")
 		}
 		close(done)
 	})

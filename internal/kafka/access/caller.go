@@ -1,0 +1,73 @@
+package access
+
+import (
+	"net/netip"
+	"sync"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/kafka/capacity"
+)
+
+// Caller is the client that makes the requests of a connection.
+type Caller struct {
+	Principal auth.Principal
+	Host      netip.Addr
+
+	// user is the cluster's user whose password the client has shown, empty if it has shown none.
+	user string
+	// account is the account of that user. It is nil if the console names a user that this node did
+	// not know yet: such a caller makes one request.
+	account *auth.Account
+
+	mu     sync.Mutex
+	policy *auth.Policy // by which the answers below were decided
+	kept   map[resource]auth.Operations
+}
+
+// NewCaller returns the caller with a principal, whose requests come from an IP address.
+func NewCaller(p auth.Principal, host string) *Caller {
+	addr, _ := netip.ParseAddr(host)
+	return &Caller{Principal: p, Host: addr.Unmap().WithZone("")}
+}
+
+// HasAccount says whether the caller has logged in as one of the cluster's users, which may be
+// deleted at any time.
+func (c *Caller) HasAccount() bool { return c.user != "" }
+
+// deleted says whether the caller has logged in as a user that is not among users. A later user
+// with the same name does not count.
+func (c *Caller) deleted(users *auth.Users) bool {
+	if c.user == "" {
+		return false
+	}
+	now := users.Account(c.user)
+	return now == nil || c.account != nil && now != c.account
+}
+
+type resource struct {
+	kind auth.ResourceType
+	name string
+}
+
+// maxKept bounds the answers that are kept for a connection. For more resources, and for names
+// longer than capacity.MaxKeptName, the ACLs are looked up each time.
+const maxKept = 512
+
+// operations returns the operations that the caller may perform on a resource. For a resource that
+// is used again and again this costs one lookup, however many ACLs there are.
+func (c *Caller) operations(p *auth.Policy, kind auth.ResourceType, name string) auth.Operations {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.policy != p {
+		c.policy, c.kept = p, map[resource]auth.Operations{}
+	}
+	k := resource{kind, name}
+	ops, ok := c.kept[k]
+	if !ok {
+		ops = p.Allowed(c.Principal, c.Host, kind, name)
+		if len(c.kept) < maxKept && len(name) <= capacity.MaxKeptName {
+			c.kept[k] = ops
+		}
+	}
+	return ops
+}

@@ -1,0 +1,59 @@
+package access
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// Mechanisms returns the mechanisms by which clients can log in on a listener.
+func (g *Guard) Mechanisms(p config.Protocol) []string {
+	l := g.cfg.ConfigLayers(g.cfg.Image())
+	list := config.SplitList(l.BrokerValue(config.SASLMechanisms))
+	open := !p.TLS() && !l.IsSet(config.SASLMechanisms)
+	return slices.DeleteFunc(list, func(m string) bool {
+		return open && (m == auth.Plain || m == auth.OAuthBearer) || m == auth.OAuthBearer && g.cfg.Tokens == nil
+	})
+}
+
+// CheckPassword checks the password of a user. The error matches auth.ErrCredentials if the user
+// does not exist or has another one.
+func (g *Guard) CheckPassword(ctx context.Context, user, password string) error {
+	return g.inTurn(ctx, func(users *auth.Users) error { return auth.CheckPassword(user, password, users) })
+}
+
+// CheckToken returns the user and the end of a token, if clients can log in with it on a listener
+// with TLS.
+func (g *Guard) CheckToken(ctx context.Context, token string) (user string, ends time.Time, err error) {
+	if !slices.Contains(g.Mechanisms(config.SASLSSL), auth.OAuthBearer) {
+		return "", time.Time{}, errors.New("this node takes no tokens")
+	}
+	return g.cfg.Tokens(ctx, token, g.cfg.Clock.Now())
+}
+
+// inTurn checks a password. Only some of these checks run at a time, because each takes
+// milliseconds of a processor.
+func (g *Guard) inTurn(ctx context.Context, check func(*auth.Users) error) error {
+	if _, err := clock.Recv(g.cfg.Clock, ctx, g.passwordChecks); err != nil {
+		return err
+	}
+	defer func() { g.passwordChecks <- struct{}{} }()
+	return check(g.cfg.Image().Users)
+}
+
+// newPasswordChecks returns a channel with a turn for each check that may run at a time: on half of
+// the processors.
+func newPasswordChecks() chan struct{} {
+	n := max(runtime.GOMAXPROCS(0)/2, 1)
+	turns := make(chan struct{}, n)
+	for range n {
+		turns <- struct{}{}
+	}
+	return turns
+}

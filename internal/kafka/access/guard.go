@@ -1,0 +1,54 @@
+package access
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/quota"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// Config configures a Guard. Only Tokens and Confirm may be nil.
+type Config struct {
+	Clock  clock.Clock
+	Logger *slog.Logger
+	// Audit logs logins and decisions.
+	Audit *auth.Audit
+	// Image returns this node's current metadata, and ConfigLayers the broker configs that apply on
+	// this node by an image.
+	Image        func() *metadata.Image
+	ConfigLayers func(*metadata.Image) config.Layers
+	// Tokens checks a token of OAUTHBEARER at a time, and returns whose it is and when it expires.
+	// Nil disables the mechanism.
+	Tokens func(ctx context.Context, token string, now time.Time) (user string, expires time.Time, err error)
+	// Confirm returns nil once this node's metadata has everything that was decided, on any node,
+	// before the call. nil says that it always has.
+	Confirm func(ctx context.Context) error
+	// PermissionAge bounds how old the metadata may be by which requests are allowed.
+	PermissionAge time.Duration
+	// Draining is closed when the server stops, which ends all waits.
+	Draining <-chan struct{}
+}
+
+// Guard decides about the clients of a node. It is safe for concurrent use.
+type Guard struct {
+	cfg     Config
+	inForce atomic.Pointer[inForce]
+	current *recency
+	budgets quota.Budgets // of clients with quotas
+	// passwordChecks has a turn for each password that may be checked at a time.
+	passwordChecks chan struct{}
+}
+
+// New returns a Guard, which must be closed.
+func New(cfg Config) *Guard {
+	return &Guard{cfg: cfg, current: newRecency(cfg.Clock), passwordChecks: newPasswordChecks()}
+}
+
+// Close ends a call of Config.Confirm that is under way, and waits for it.
+func (g *Guard) Close() { g.current.close() }

@@ -1,0 +1,195 @@
+package access
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
+)
+
+const (
+	// loginDelay is how long a refused client waits for the answer after any kind of refusal, so
+	// that guessing passwords takes time and the time says nothing.
+	loginDelay = 100 * time.Millisecond
+	// minBetweenLogins is the shortest time between two logins on one connection.
+	minBetweenLogins = time.Second
+	// minSession is the shortest time for which a client may use a connection with a token that is
+	// about to expire. Some clients log in again ten seconds before the end.
+	minSession = 30 * time.Second
+)
+
+// Login is the SASL exchange of a client that is logging in: a Handshake, and then the tokens of the
+// mechanism.
+type Login struct {
+	session   *Session
+	mechanism string // empty before SaslHandshake
+	claimed   string // the name that the client claims; empty if it has sent none
+	scram     *auth.SCRAM
+	users     *auth.Users // against which the password was last checked
+	badToken  bool        // the client has been told that its token is refused
+}
+
+// NewLogin begins the client's first login.
+func (s *Session) NewLogin() *Login { return &Login{session: s} }
+
+// HandshakeAgain begins a further login on a connection (KIP-368). It returns false if the client
+// may not log in now. After a refusal, Check ends the session.
+func (s *Session) HandshakeAgain(ctx context.Context, req *kmsg.SASLHandshakeRequest) (resp *kmsg.SASLHandshakeResponse, ok bool) {
+	if s.user == "" || s.expires.IsZero() || req.Version == 0 || s.guard.cfg.Clock.Now().Sub(s.since) < minBetweenLogins {
+		return nil, false
+	}
+	s.again = s.NewLogin()
+	if resp, s.refused = s.again.Handshake(req); s.refused != nil {
+		s.logRefusal(ctx, s.user, s.refused)
+	}
+	return resp, true
+}
+
+// AuthenticateAgain takes a token of the login that HandshakeAgain has begun. It returns false if
+// there is none.
+func (s *Session) AuthenticateAgain(ctx context.Context, req *kmsg.SASLAuthenticateRequest) (resp *kmsg.SASLAuthenticateResponse, ok bool) {
+	if s.again == nil {
+		return nil, false
+	}
+	resp, in, err := s.again.Authenticate(ctx, req)
+	if err != nil {
+		s.again.LogRefusal(ctx, err)
+	}
+	if in || err != nil {
+		s.again = nil
+	}
+	s.refused = err
+	return resp, true
+}
+
+// LogRefusal logs the error that has ended the login.
+func (l *Login) LogRefusal(ctx context.Context, why error) { l.session.logRefusal(ctx, l.claimed, why) }
+
+// ErrLogin matches every error that ends a login.
+var ErrLogin error = loginError{}
+
+type loginError struct{}
+
+func (loginError) Error() string { return "login refused" }
+
+// LoggedOut tells internal/kafka/server that a request was not a bad one: the client's session has ended.
+func (loginError) LoggedOut() bool { return true }
+
+// Handshake takes the name of a mechanism. Once an unknown one is answered, the connection is
+// closed, as in Kafka.
+func (l *Login) Handshake(req *kmsg.SASLHandshakeRequest) (*kmsg.SASLHandshakeResponse, error) {
+	resp := req.ResponseKind().(*kmsg.SASLHandshakeResponse)
+	resp.SupportedMechanisms = l.session.guard.Mechanisms(l.session.conn.Protocol)
+	if !slices.Contains(resp.SupportedMechanisms, req.Mechanism) {
+		resp.ErrorCode = kerr.UnsupportedSaslMechanism.Code
+		return resp, fmt.Errorf("%w: the client wants the mechanism %.32q, and this listener has %q", ErrLogin, req.Mechanism, resp.SupportedMechanisms)
+	}
+	l.mechanism = req.Mechanism
+	if m := auth.ParseMechanism(req.Mechanism); m != 0 {
+		l.scram = auth.NewSCRAM(m, func() *auth.Users {
+			l.users = l.session.guard.cfg.Image().Users
+			return l.users
+		})
+	}
+	return resp, nil
+}
+
+// Authenticate takes a token.
+func (l *Login) Authenticate(ctx context.Context, req *kmsg.SASLAuthenticateRequest) (resp *kmsg.SASLAuthenticateResponse, in bool, err error) {
+	resp = req.ResponseKind().(*kmsg.SASLAuthenticateResponse)
+	answer, in, err := l.Step(ctx, req.SASLAuthBytes)
+	resp.SASLAuthBytes = answer
+	if answer == nil {
+		resp.SASLAuthBytes = []byte{}
+	}
+	if err != nil {
+		resp.ErrorCode = kerr.SaslAuthenticationFailed.Code
+		resp.ErrorMessage = kmsg.StringPtr("Authentication failed: invalid credentials with SASL mechanism " + l.mechanism)
+		return resp, false, err
+	}
+	if in && !l.session.expires.IsZero() {
+		resp.SessionLifetimeMillis = l.session.expires.Sub(l.session.guard.cfg.Clock.Now()).Milliseconds()
+	}
+	return resp, in, nil
+}
+
+// Step takes a token of the mechanism. With in the client has logged in. An error comes after
+// loginDelay.
+func (l *Login) Step(ctx context.Context, token []byte) (answer []byte, in bool, err error) {
+	g := l.session.guard
+	began := g.cfg.Clock.Now()
+	var user string
+	var expires time.Time
+	switch {
+	case l.scram != nil:
+		answer, user, err = l.scram.Step(token)
+		l.claimed = l.scram.User()
+	case l.mechanism == auth.OAuthBearer:
+		answer, user, expires, err = l.bearer(ctx, token)
+	default:
+		l.claimed = auth.PlainUser(token)
+		user, err = l.checkPlain(ctx, token)
+	}
+	if err == nil && user != "" {
+		err = l.session.loggedIn(user, l.users.Account(user), l.mechanism, expires)
+	}
+	if err != nil {
+		_ = clock.Sleep(ctx, g.cfg.Clock, loginDelay-g.cfg.Clock.Now().Sub(began))
+		return nil, false, fmt.Errorf("%w: %s: %w", ErrLogin, l.mechanism, err)
+	}
+	if user != "" {
+		g.cfg.Audit.LoggedIn(l.session.attempt(), l.mechanism)
+	}
+	if answer == nil {
+		answer = []byte{}
+	}
+	return answer, user != "", nil
+}
+
+// invalidToken is the answer to a token that is refused (RFC 7628, section 3.2.2). It is the same
+// for every fault of the token.
+const invalidToken = `{"status":"invalid_token"}`
+
+// bearer takes a message of OAUTHBEARER, and returns when the token expires. A bad token is
+// answered in two steps: the client reads invalidToken, asks for the end with a byte 0x01, and is
+// refused.
+func (l *Login) bearer(ctx context.Context, message []byte) (answer []byte, user string, expires time.Time, err error) {
+	if l.badToken {
+		return nil, "", time.Time{}, errBadToken
+	}
+	token, as, err := auth.ParseBearer(message)
+	if err != nil {
+		return nil, "", time.Time{}, err
+	}
+	user, expires, err = l.session.guard.cfg.Tokens(ctx, token, l.session.guard.cfg.Clock.Now())
+	if err == nil && as != "" && as != user {
+		l.claimed, err = as, fmt.Errorf("the token is that of the user %q", user)
+	}
+	if err != nil {
+		l.badToken = true
+		l.session.logRefusal(ctx, l.claimed, fmt.Errorf("%s: %w", l.mechanism, err))
+		return []byte(invalidToken), "", time.Time{}, nil
+	}
+	l.claimed = user
+	return nil, user, expires, nil
+}
+
+// errBadToken ends a login whose token was refused, which is in the log already.
+var errBadToken = errors.New("the token was refused")
+
+// checkPlain checks a token of PLAIN.
+func (l *Login) checkPlain(ctx context.Context, token []byte) (user string, err error) {
+	err = l.session.guard.inTurn(ctx, func(users *auth.Users) (err error) {
+		l.users = users
+		user, err = auth.CheckPlain(token, users)
+		return err
+	})
+	return user, err
+}

@@ -1,0 +1,80 @@
+package access
+
+import (
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// inForce is the policy that an image and this node's configs make. It is kept until either
+// changes.
+type inForce struct {
+	img      *metadata.Image
+	policy   *auth.Policy // nil while ACLs are off
+	settings Settings
+}
+
+// Settings are the configs that a policy depends on.
+type Settings struct {
+	// Mode is the value of config.AuthorizerMode that applies.
+	Mode                     string
+	super, static, uncovered string
+}
+
+// Policy returns the policy in force, nil while ACLs are off.
+func (g *Guard) Policy() *auth.Policy {
+	img := g.cfg.Image()
+	have := g.inForce.Load()
+	if have != nil && have.img == img {
+		return have.policy
+	}
+	next := &inForce{img: img, settings: g.Settings(img)}
+	switch {
+	case next.settings.Mode == config.AuthorizerOff:
+	case have != nil && have.policy != nil && have.settings == next.settings && have.policy.ACLs == img.ACLs:
+		next.policy = have.policy // the answers that connections keep remain valid
+	default:
+		next.policy = &auth.Policy{
+			ACLs: img.ACLs, Super: next.settings.SuperUsers(),
+			AllowUncovered: next.settings.uncovered == "true", Trial: next.settings.Mode == config.AuthorizerTrial,
+		}
+	}
+	g.inForce.Store(next)
+	return next.policy
+}
+
+// SuperUsers returns the super users of the cluster and of this node.
+func (s Settings) SuperUsers() map[auth.Principal]bool {
+	return auth.ParseSuperUsers(s.super + ";" + s.static)
+}
+
+// Super says whether a principal is a super user, of the cluster or on this node. It does not
+// matter whether ACLs apply.
+func (g *Guard) Super(p auth.Principal) bool {
+	return g.Settings(g.cfg.Image()).SuperUsers()[p]
+}
+
+// Settings returns the settings that an image and this node's configs make.
+func (g *Guard) Settings(img *metadata.Image) Settings {
+	l := g.cfg.ConfigLayers(img)
+	s := Settings{
+		Mode: l.BrokerValue(config.AuthorizerMode), super: l.Cluster[config.SuperUsers], static: l.Static[config.SuperUsers],
+		uncovered: l.BrokerValue(config.AllowWithoutACL),
+	}
+	if s.Mode == "" {
+		s.Mode = config.AuthorizerOff
+		if l.BrokerValue(config.AuthorizerClass) != "" {
+			s.Mode = config.AuthorizerEnforce
+		}
+	}
+	return s
+}
+
+// HidesTopics says whether ACLs are enforced, so that some clients may not know of all topics.
+func (g *Guard) HidesTopics() bool {
+	p := g.Policy()
+	return p != nil && !p.Trial
+}
+
+// Enforced says whether requests are refused by a policy.
+func Enforced(p *auth.Policy) bool { return p != nil && !p.Trial }

@@ -1,0 +1,214 @@
+package access
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/auth/quota"
+	"github.com/chronik-go/chronik/internal/base/clock"
+)
+
+// A client that has used up a quota is answered as usual, and is told in the answer how long it has
+// to wait (KIP-219). Until then its connection is not read, whether it obeys or not. Only requests
+// to create and delete topics are refused, by clients that know that error (KIP-599).
+//
+// Quotas hold for each node, and a request counts on the one that the client is connected to.
+
+// pause is the time until which a connection is not read. It has the reading of the monotonic
+// clock: an operator may set the wall clock back by an hour.
+type pause struct{ until atomic.Pointer[time.Time] }
+
+func (p *pause) extend(to time.Time) {
+	for {
+		old := p.until.Load()
+		if old != nil && !to.After(*old) || p.until.CompareAndSwap(old, &to) {
+			return
+		}
+	}
+}
+
+// Hold waits until the client may make its next request. It ends early if the connection ends or
+// the server stops.
+func (s *Session) Hold(ctx context.Context) {
+	clk := s.guard.cfg.Clock
+	for {
+		left := s.mustWait(clk.Now())
+		if left <= 0 {
+			return
+		}
+		over, stop := clock.After(clk, left)
+		ended := clock.Select(clk, over, s.guard.cfg.Draining, ctx.Done()) > 0
+		stop()
+		if ended {
+			return
+		}
+	}
+}
+
+// nextTry is the shortest time that a new connection above the quota waits before it tries again.
+const nextTry = 250 * time.Millisecond
+
+// mustWait returns how long the client must wait before its next request, as far as that is known.
+//
+// A new connection is counted only when the quota has room for it. So connections that clients give
+// up while they wait do not delay others.
+func (s *Session) mustWait(now time.Time) time.Duration {
+	if s.isNew.Rate > 0 {
+		if left := s.guard.budgets.Take(now, quota.ConnectionRate, s.isNew, 1); left > 0 {
+			return max(left, nextTry)
+		}
+		s.isNew = quota.Limit{}
+	}
+	until := s.pause.until.Load()
+	if until == nil {
+		return 0
+	}
+	return until.Sub(now)
+}
+
+// Budget is one quota of one client. The zero Budget has no limit.
+type Budget struct {
+	guard *Guard
+	kind  quota.Kind
+	limit quota.Limit
+}
+
+// Budget returns the quota that holds for a client. who and clientID may be nil.
+func (g *Guard) Budget(who *Caller, clientID *string, k quota.Kind) Budget {
+	quotas := g.cfg.Image().Quotas
+	if quotas == nil || who == nil {
+		return Budget{}
+	}
+	_, user, _ := strings.Cut(string(who.Principal), ":")
+	client := ""
+	if clientID != nil {
+		client = *clientID
+	}
+	return Budget{guard: g, kind: k, limit: quotas.For(k, user, client)}
+}
+
+// Limited says whether the client has such a quota.
+func (u Budget) Limited() bool { return u.limit.Rate > 0 }
+
+// Wait returns for how long the quota is used up, 0 if it is not.
+func (u Budget) Wait() time.Duration {
+	if !u.Limited() {
+		return 0
+	}
+	return u.guard.budgets.Wait(u.guard.cfg.Clock.Now(), u.kind, u.limit)
+}
+
+// Spend counts n against the quota. Unlike Meter.Spend it does not make the client wait.
+func (u Budget) Spend(n float64) {
+	if u.Limited() {
+		u.guard.budgets.Spend(u.guard.cfg.Clock.Now(), u.kind, u.limit, n)
+	}
+}
+
+// Meter counts one request against the quotas of its client. The zero Meter counts nothing. It is
+// for the requests of other nodes, whose clients have been counted there.
+type Meter struct {
+	session  *Session
+	who      *Caller
+	clientID *string
+	timed    bool          // the client has a quota for the time of its requests
+	busy     time.Duration // the request's processor time, if timed
+	wait     time.Duration // how long the client must wait, because it has used up a quota
+}
+
+// Meter returns the meter for the session's next request.
+func (s *Session) Meter(clientID *string) Meter {
+	m := Meter{session: s, who: s.who, clientID: clientID}
+	m.timed = m.Budget(quota.RequestTime).Limited()
+	return m
+}
+
+// Budget returns the quota that holds for the request.
+func (m *Meter) Budget(k quota.Kind) Budget {
+	if m.session == nil {
+		return Budget{}
+	}
+	return m.session.guard.Budget(m.who, m.clientID, k)
+}
+
+// Throttle returns how long the answer must tell the client to wait.
+func (m *Meter) Throttle() time.Duration { return m.wait }
+
+func (m *Meter) now() time.Time { return m.session.guard.cfg.Clock.Now() }
+
+// Spend counts n against a quota of the client. If that uses it up, the client has to wait.
+func (m *Meter) Spend(k quota.Kind, n float64) {
+	if u := m.Budget(k); u.Limited() {
+		now := m.now()
+		m.delay(now, u.guard.budgets.Spend(now, k, u.limit, n))
+	}
+}
+
+// mostRequestDelay bounds how long a client waits because of the time that its requests have taken,
+// as in Kafka.
+const mostRequestDelay = time.Second
+
+// Begin returns when work for a request begins, and Work counts it, if the client has a quota for
+// that. Waiting does not count, and neither does the work of other nodes and other goroutines for
+// the request.
+func (m *Meter) Begin() (t time.Time) {
+	if m.timed {
+		t = m.now()
+	}
+	return t
+}
+
+// Work counts the time since Begin as processor time.
+func (m *Meter) Work(since time.Time) {
+	if m.timed {
+		m.busy += m.now().Sub(since)
+	}
+}
+
+// Rest takes a wait in the middle of counted work out of it again.
+func (m *Meter) Rest(since time.Time) {
+	if m.timed {
+		m.busy -= m.now().Sub(since)
+	}
+}
+
+// SpendTime counts the request's processor time against the client's quota.
+func (m *Meter) SpendTime() {
+	if u := m.Budget(quota.RequestTime); m.timed && u.Limited() {
+		now := m.now()
+		m.delay(now, min(mostRequestDelay, u.guard.budgets.Spend(now, u.kind, u.limit, 100*m.busy.Seconds())))
+	}
+}
+
+// delay makes the client wait, from now on.
+func (m *Meter) delay(now time.Time, wait time.Duration) {
+	if wait > 0 {
+		m.wait = max(m.wait, wait)
+		m.session.pause.extend(now.Add(wait))
+	}
+}
+
+// Exhausted says whether the client has used up a quota. The answer then tells it how long to wait,
+// but its connection is still read.
+func (m *Meter) Exhausted(k quota.Kind) bool {
+	wait := m.Budget(k).Wait()
+	m.wait = max(m.wait, wait)
+	return wait > 0
+}
+
+// FetchAllowance bounds the bytes of a fetch by the client's remaining quota. If that is spent, the
+// client gets an answer without records.
+func (m *Meter) FetchAllowance(wanted int) (bytes int, spent bool) {
+	u := m.Budget(quota.FetchRate)
+	if !u.Limited() {
+		return wanted, false
+	}
+	now := m.now()
+	if wait := u.guard.budgets.Wait(now, u.kind, u.limit); wait > 0 {
+		m.delay(now, wait)
+		return wanted, true
+	}
+	return min(wanted, max(1, int(min(u.guard.budgets.Left(now, u.kind, u.limit), float64(wanted))))), false
+}

@@ -1,0 +1,155 @@
+package access
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/quota"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// Session is the client of one connection: who it is, and until when it must wait for its quotas.
+// Only the goroutine that begins the connection's requests may use it, unless a method says
+// otherwise.
+type Session struct {
+	guard *Guard
+	conn  auth.Connection
+	who   *Caller
+
+	// These are set if the client has logged in: as whom, by which mechanism, since when, and when it
+	// has to do so again, zero for never.
+	user, mechanism string
+	since, expires  time.Time
+	again           *Login // nil unless the client is logging in again
+	refused         error  // why the client, which has been answered, may make no further request
+
+	pause pause       // because of quotas
+	isNew quota.Limit // the quota for new connections from the client's address; zero once this connection is counted
+}
+
+// Connect returns the session of a new connection. Its caller is anonymous, unless the client has
+// shown a certificate or has logged in to the console.
+func (g *Guard) Connect(client auth.Connection) *Session {
+	s := &Session{guard: g, conn: client}
+	s.who = NewCaller(auth.Anonymous, s.host())
+	if client.User != "" {
+		s.user, s.who = client.User, NewCaller(auth.User(client.User), s.host())
+		s.who.user, s.who.account = client.User, g.cfg.Image().Users.Account(client.User)
+	}
+	if client.Certificate != "" {
+		s.who.Principal = auth.User(client.Certificate)
+	}
+	s.isNew = g.cfg.Image().Quotas.ForIP(s.who.Host)
+	return s
+}
+
+// Caller returns the client that makes the next request.
+func (s *Session) Caller() *Caller { return s.who }
+
+// LoggedIn says whether the client has logged in, with a password or a token.
+func (s *Session) LoggedIn() bool { return s.user != "" }
+
+// ClosedByClient says whether the client has closed the connection. Any goroutine may call it.
+func (s *Session) ClosedByClient() bool {
+	return s.conn.Socket != nil && s.conn.Socket.ClosedByClient()
+}
+
+// LogCertificate logs that the client is known by its certificate.
+func (s *Session) LogCertificate() { s.guard.cfg.Audit.LoggedIn(s.attempt(), "certificate") }
+
+// host returns the client's IP address.
+func (s *Session) host() string {
+	if s.conn.Remote == nil {
+		return ""
+	}
+	host, _, err := net.SplitHostPort(s.conn.Remote.String())
+	if err != nil {
+		return s.conn.Remote.String()
+	}
+	return host
+}
+
+// attempt describes the client's login for the log.
+func (s *Session) attempt() auth.Attempt {
+	return auth.Attempt{Principal: s.who.Principal, Host: s.who.Host, Resource: auth.OfListener, Name: s.conn.Listener}
+}
+
+// logRefusal logs why a client could not log in, or may not go on without logging in again. The
+// error may have details that a stranger must not know; the client is not told it.
+func (s *Session) logRefusal(ctx context.Context, claimed string, why error) {
+	if ctx.Err() != nil || errors.Is(why, errBadToken) {
+		return // the node stops, or the log has the reason
+	}
+	what := s.attempt()
+	if what.Principal = ""; claimed != "" {
+		what.Principal = auth.User(claimed)
+	}
+	s.guard.cfg.Audit.LoginRefused(what, strings.TrimPrefix(why.Error(), ErrLogin.Error()+": "))
+}
+
+// loggedIn makes a user the one whose requests these are. A client that logs in again must be the
+// same user. account is nil for a token. expires is zero for credentials that do not expire.
+func (s *Session) loggedIn(user string, account *auth.Account, mechanism string, expires time.Time) error {
+	now := s.guard.cfg.Clock.Now()
+	if s.user != "" && (s.user != user || s.mechanism != mechanism) {
+		return errors.New("a client that logs in again must be the same user, by the same mechanism")
+	}
+	s.user, s.mechanism, s.since, s.expires = user, mechanism, now, time.Time{}
+	if ms := s.guard.cfg.ConfigLayers(s.guard.cfg.Image()).BrokerNumber(config.MaxReauthenticated); ms > 0 {
+		s.expires = now.Add(config.Milliseconds(ms))
+	}
+	if least := now.Add(minSession); !expires.IsZero() && expires.Before(least) {
+		expires = least
+	}
+	if s.expires.IsZero() || !expires.IsZero() && expires.Before(s.expires) {
+		s.expires = expires
+	}
+	s.who = NewCaller(auth.User(user), s.host())
+	if mechanism != auth.OAuthBearer {
+		s.who.user, s.who.account = user, account
+	}
+	return nil
+}
+
+// Check returns an error if the client must log in again before this request, or if its user
+// was deleted.
+func (s *Session) Check(ctx context.Context, key int16) error {
+	if s.user == "" || s.refused != nil {
+		return s.refused
+	}
+	err := s.sessionEnded(key)
+	if err != nil {
+		s.logRefusal(ctx, s.user, err)
+	}
+	return err
+}
+
+func (s *Session) sessionEnded(key int16) error {
+	if s.who.deleted(s.guard.cfg.Image().Users) {
+		return fmt.Errorf("%w: the user %q was deleted", ErrLogin, s.user)
+	}
+	if !s.expires.IsZero() && key != int16(kmsg.SASLHandshake) && key != int16(kmsg.SASLAuthenticate) && !s.guard.cfg.Clock.Now().Before(s.expires) {
+		return fmt.Errorf("%w: the user %q has to log in again, and did not", ErrLogin, s.user)
+	}
+	return nil
+}
+
+// LoggedOut says whether a caller, which may be nil, has logged in as a user that was deleted since.
+func (g *Guard) LoggedOut(who *Caller) bool {
+	return who != nil && who.deleted(g.cfg.Image().Users)
+}
+
+// CheckAccount is LoggedOut with the error that closes the caller's connection.
+func (g *Guard) CheckAccount(who *Caller) error {
+	if g.LoggedOut(who) {
+		return fmt.Errorf("%w: the user %q was deleted", ErrLogin, who.user)
+	}
+	return nil
+}

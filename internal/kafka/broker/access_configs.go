@@ -1,0 +1,100 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/access"
+)
+
+// This file checks changes of the configs that decide who may do what.
+
+// accessAfter returns the settings that a change of the configs for all brokers leads to.
+func (b *Broker) accessAfter(img *metadata.Image, a alteration) (access.Settings, error) {
+	set, err := b.altered(img, a)
+	if err != nil {
+		return access.Settings{}, err
+	}
+	next, self := *img, b.cfg.Cluster.NodeID()
+	next.BrokerConfigs = map[int32]map[string]string{-1: set, self: img.BrokerConfigs[self]}
+	return b.guard.Settings(&next), nil
+}
+
+// accessConfigs are the authorization configs.
+var accessConfigs = []string{config.AuthorizerMode, config.SuperUsers, config.AllowWithoutACL}
+
+// keepingAccessConfigs turns a replacement of the configs for all brokers into edits that keep the
+// accessConfigs that it omits. Kafka's clients do not know them, and would turn ACLs off. A
+// client that names one of them takes access away by omitting the others, so only the mode stays.
+//
+// keepOnly also removes configs that are set while the request is on its way. The edits name the
+// present ones, because a leader of an earlier release ignores keepOnly.
+func (b *Broker) keepingAccessConfigs(ctx context.Context, a alteration) (alteration, error) {
+	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" || !a.replace {
+		return a, nil
+	}
+	img, err := b.cfg.Controller.Read(ctx) // This node's own image may lack a config that must go.
+	if err != nil {
+		return a, err
+	}
+	named := func(name string) bool {
+		return slices.ContainsFunc(a.edits, func(e config.Op) bool { return e.Name == name })
+	}
+	replaced := slices.DeleteFunc(slices.Sorted(maps.Keys(img.BrokerConfigs[-1])), func(name string) bool { return slices.Contains(accessConfigs, name) })
+	if slices.ContainsFunc(accessConfigs, named) {
+		replaced = append(replaced, config.SuperUsers, config.AllowWithoutACL) // img may lack them yet
+	}
+	edits := slices.Clone(a.edits)
+	for _, name := range replaced {
+		_, known := config.Brokers.Lookup(name) // the controller refuses other names
+		if known && !named(name) {
+			edits = append(edits, config.Op{Kind: config.OpDelete, Name: name})
+		}
+	}
+	return alteration{kind: a.kind, edits: edits, keepOnly: accessConfigs}, nil
+}
+
+// withoutAccessConfigs returns the change without its edits of accessConfigs, for a client that is
+// no super user. checkLockOut lets such a client repeat the values that this node knows. The
+// controller may have newer values, which the repetition would overwrite.
+func (a alteration) withoutAccessConfigs() alteration {
+	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" {
+		return a
+	}
+	a.edits = slices.DeleteFunc(slices.Clone(a.edits), func(e config.Op) bool { return slices.Contains(accessConfigs, e.Name) })
+	return a
+}
+
+// checkLockOut refuses two kinds of changes to the authorization configs. While ACLs are enforced,
+// it refuses any change by a client that is not a super user, because the client could make itself
+// one. It also refuses a change that the client could not take back afterwards.
+func (b *Broker) checkLockOut(rc *RequestContext, img *metadata.Image, a alteration) error {
+	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" || rc.Who == nil {
+		return nil
+	}
+	set, err := b.altered(img, a)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(accessConfigs, func(name string) bool { return set[name] != img.BrokerConfigs[-1][name] }) {
+		return nil
+	}
+	if p := rc.Policy; p != nil && !p.Trial && !p.Super[rc.Who.Principal] {
+		return superOnly{b.refuseToGovern(rc, auth.AlterConfigs, "Only a super user may change the super users, and whether ACLs apply.")}
+	}
+	if s, err := b.accessAfter(img, a); err != nil {
+		return err
+	} else if s.Mode == config.AuthorizerEnforce && !s.SuperUsers()[rc.Who.Principal] {
+		return coded(kerr.InvalidRequest, fmt.Sprintf("ACLs can be enforced only by a super user, and %s would be none. "+
+			"Log in as a user in super.users, or add this one.", rc.Who.Principal))
+	}
+	return nil
+}

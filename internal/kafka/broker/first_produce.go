@@ -1,0 +1,43 @@
+package broker
+
+import (
+	"context"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/auth/quota"
+	"github.com/chronik-go/chronik/internal/base/clock"
+)
+
+const (
+	// mostFirstDelay bounds the wait of a connection's first Produce request. It is well below the
+	// time in which the server still takes the requests of a client that has closed its connection.
+	mostFirstDelay = 15 * time.Second
+	// waitingShare is the part of Config.DecodedBytes that such requests may hold: a quarter.
+	waitingShare = 4
+)
+
+// awaitQuota delays the first Produce request of a connection while other connections have used up
+// its quota. Otherwise a client with a new connection for each request would never wait.
+//
+// The request is then carried out in any case, as in Kafka. It waits for half of its timeout at
+// most, because its client would give up and send the records again. It does not wait if that would
+// keep much memory from other clients.
+func (c *produceCall) awaitQuota(ctx context.Context) {
+	b, rc, clk := c.b, c.rc, c.b.cfg.Clock
+	budget := rc.Quota.Budget(quota.ProduceRate)
+	if !budget.Limited() {
+		return
+	}
+	wait := min(budget.Wait(), c.remaining()/2, mostFirstDelay)
+	if wait <= 0 {
+		return
+	}
+	defer b.waiting.Add(-rc.memory)
+	if b.waiting.Add(rc.memory) > int64(b.cfg.DecodedBytes/waitingShare) {
+		return
+	}
+	defer rc.Quota.Rest(rc.Quota.Begin())
+	over, stop := clock.After(clk, wait)
+	defer stop()
+	clock.Select(clk, over, b.draining.ch, ctx.Done())
+}
