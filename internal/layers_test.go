@@ -115,7 +115,8 @@ var folders = []folder{
 		"capacity": nil,
 		"proxy":    {"wire"},
 		"access":   {"capacity"},
-		"broker":   {"access", "capacity", "payload", "proxy", "wire"},
+		"request":  {"access", "capacity", "payload", "proxy", "wire"},
+		"broker":   {"access", "capacity", "payload", "proxy", "request", "wire"},
 	}},
 	{"node", map[string][]string{
 		"history":    nil,

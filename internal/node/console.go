@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/auth"
-	"github.com/chronik-go/chronik/internal/kafka/broker"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/node/history"
 	"github.com/chronik-go/chronik/internal/node/httpserver"
 	"github.com/chronik-go/chronik/internal/raft/transport"
@@ -33,7 +33,7 @@ func (n *Node) ClusterID() string { return n.formation.Identity().ClusterID }
 // ConsoleBrokers returns the address of this node for the console's requests, in the form that the
 // cluster's metadata have.
 func (n *Node) ConsoleBrokers() string {
-	return fmt.Sprintf("%d@%s:1", n.cfg.ID(), broker.ConsoleListener)
+	return fmt.Sprintf("%d@%s:1", n.cfg.ID(), request.ConsoleListener)
 }
 
 // Users returns the users of the cluster, nil until the node is ready.

@@ -8,6 +8,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/broker"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	nodepkg "github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
@@ -86,7 +87,7 @@ func (s *settings) tuneGroups(c *multiraft.Config) {
 func (s *settings) tuneBroker(c *broker.Config) {
 	c.ProduceBytes, c.ForwardBytes = s.produceBytes, 2*s.produceBytes
 	c.PermissionAge = s.closed
-	c.Listeners[clients.Tunnel] = broker.ListenerConfig{OneAddress: true, Host: "tunnel", Port: 9092}
+	c.Listeners[clients.Tunnel] = request.ListenerConfig{OneAddress: true, Host: "tunnel", Port: 9092}
 	if s.busy {
 		c.LeaderWait = s.patience // a slow disk delays elections
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -58,7 +59,8 @@ func init() {
 // produceCall is one request in flight.
 type produceCall struct {
 	b     *Broker
-	rc    *RequestContext
+	conn  *conn
+	rc    *request.Context
 	req   *kmsg.ProduceRequest
 	img   *metadata.Image
 	done  chan struct{} // closed when left is 0
@@ -68,9 +70,9 @@ type produceCall struct {
 	unsealed *atomic.Pointer[produceCall]
 
 	mu     sync.Mutex
-	left   int  // batches without an outcome
-	broke  bool // a batch did not get through
-	sealed bool // the answer is being made: outcomes that come now are too late
+	left   int32 // batches without an outcome
+	broke  bool  // a batch did not get through
+	sealed bool  // the answer is being made: outcomes that come now are too late
 }
 
 // produceSlot is one batch.
@@ -102,7 +104,7 @@ func transactional(records []byte) bool {
 
 // produce gives a batch to a partition of this node, only in one term of its Raft group, because
 // another replica may have led between two terms of this node.
-func produce(p Partition, epoch int32, t *partition.Transaction, records []byte, done func(ProduceResult)) {
+func produce(p request.Partition, epoch int32, t *partition.Transaction, records []byte, done func(partition.ProduceResult)) {
 	if t != nil {
 		p.ProduceTransactional(uint64(uint32(epoch)), *t, records, done)
 		return
@@ -110,7 +112,8 @@ func produce(p Partition, epoch int32, t *partition.Transaction, records []byte,
 	p.ProduceIn(uint64(uint32(epoch)), records, done)
 }
 
-func startProduce(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (func(context.Context) (kmsg.Response, error), error) {
+func startProduce(c *conn, ctx context.Context, rc *request.Context, r kmsg.Request) (func(context.Context) (kmsg.Response, error), error) {
+	b := c.b
 	req := r.(*kmsg.ProduceRequest)
 	n, size := 0, 0
 	for i := range req.Topics {
@@ -120,16 +123,16 @@ func startProduce(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Req
 		}
 	}
 	call := &produceCall{
-		b: b, rc: rc, req: req, done: make(chan struct{}), slots: make([]produceSlot, n), left: n,
+		b: b, conn: c, rc: rc, req: req, done: make(chan struct{}), slots: make([]produceSlot, n), left: int32(n),
 		unsealed: new(atomic.Pointer[produceCall]),
 	}
 	call.unsealed.Store(call)
-	if !rc.conn.produced {
-		rc.conn.produced = true
+	if !c.produced {
+		c.produced = true
 		call.awaitQuota(ctx)
 	}
 	var outdated bool
-	if call.img, outdated = b.imageWith(ctx, rc, call.hasTopics); call.mayOvertake(outdated) {
+	if call.img, outdated = b.env.ImageWith(ctx, rc, call.hasTopics); call.mayOvertake(outdated) {
 		// An error of the first stage would drop the answers to earlier requests.
 		return func(context.Context) (kmsg.Response, error) { return nil, errUnheard }, nil
 	}
@@ -155,9 +158,9 @@ func startProduce(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Req
 func (c *produceCall) hasTopics(img *metadata.Image) bool {
 	for i := range c.req.Topics {
 		rt := &c.req.Topics[i]
-		t, kerror := findTopic(img, c.rc.Version >= 13, rt.Topic, rt.TopicID)
+		t, kerror := request.FindTopic(img, c.rc.Version >= 13, rt.Topic, rt.TopicID)
 		for j := 0; j < len(rt.Partitions) && kerror == nil; j++ {
-			_, kerror = findPartition(t, rt.Partitions[j].Partition)
+			_, kerror = request.FindPartition(t, rt.Partitions[j].Partition)
 		}
 		if kerror != nil {
 			return false
@@ -171,10 +174,10 @@ func (c *produceCall) hasTopics(img *metadata.Image) bool {
 func (c *produceCall) enqueue(ctx context.Context, i int, rt *kmsg.ProduceRequestTopic, rp *kmsg.ProduceRequestTopicPartition) {
 	records := rp.Records
 	rp.Records = nil // they belong to the partition from here on
-	t, kerror := findTopic(c.img, c.rc.Version >= 13, rt.Topic, rt.TopicID)
+	t, kerror := request.FindTopic(c.img, c.rc.Version >= 13, rt.Topic, rt.TopicID)
 	var p *metadata.Partition
 	if kerror == nil {
-		p, kerror = findPartition(t, rp.Partition)
+		p, kerror = request.FindPartition(t, rp.Partition)
 	}
 	if !c.may(t, rt.Topic) {
 		kerror = kerr.TopicAuthorizationFailed
@@ -184,7 +187,7 @@ func (c *produceCall) enqueue(ctx context.Context, i int, rt *kmsg.ProduceReques
 	}
 	if kerror != nil {
 		if id := c.req.TransactionID; id != nil && kerror == kerr.UnknownTopicOrPartition {
-			c.b.missingForTransaction(c.rc, *id, rt.Topic, rp.Partition)
+			c.b.env.MissingForTransaction(c.rc, *id, rt.Topic, rp.Partition)
 		}
 		c.complete(i, proxy.Refused(kerror))
 		return
@@ -224,11 +227,11 @@ func (c *produceCall) may(t *metadata.Topic, name string) bool {
 //   - A client with acks=0 would not send the refused batch again.
 //   - A client that pipelines batches without sequences would send it again after later ones.
 func (c *produceCall) redirects(s *produceSlot) bool {
-	ledElsewhere := s.to.Node >= 0 && s.to.Node != c.b.cfg.Cluster.NodeID()
+	ledElsewhere := s.to.Node >= 0 && s.to.Node != c.b.env.Cluster.NodeID()
 	if !ledElsewhere || c.rc.Mode.OneAddress || c.req.Acks == 0 {
 		return false
 	}
-	old := c.b.leaderChanges.Old(s.part.Group, s.to.Epoch)
+	old := c.b.env.LeaderChanges.Old(s.part.Group, s.to.Epoch)
 	if s.sequence.Producer >= 0 {
 		return old
 	}
@@ -238,10 +241,10 @@ func (c *produceCall) redirects(s *produceSlot) bool {
 // takeTurn puts a batch on its route, to the current leader. It returns false if the batch must
 // fail, because one before it failed for good, or is not settled and can't be waited for.
 func (c *produceCall) takeTurn(ctx context.Context, i int) bool {
-	s, clk := &c.slots[i], c.b.cfg.Clock
+	s, clk := &c.slots[i], c.b.env.Clock
 	raftGroup := s.part.Group
 	for {
-		s.to.Node, s.to.Epoch = c.b.cfg.Cluster.Leader(raftGroup)
+		s.to.Node, s.to.Epoch = c.b.env.Cluster.Leader(raftGroup)
 		incarnation, ok, wait := c.routes().Enter(raftGroup, s.to)
 		s.incarnation = incarnation
 		if wait == nil {
@@ -276,14 +279,14 @@ func (c *produceCall) settledLater(i int) bool {
 // for capacity the first time, but not if the batch is sent again.
 func (c *produceCall) send(ctx context.Context, i int, again bool) {
 	s, b := &c.slots[i], c.b
-	raftGroup, n, self := s.part.Group, int64(len(s.records))+batchOverhead, b.cfg.Cluster.NodeID()
+	raftGroup, n, self := s.part.Group, int64(len(s.records))+batchOverhead, b.env.Cluster.NodeID()
 	transaction := c.transaction(s.header[:])
 	if transaction != nil {
 		n += int64(len(transaction.ID)) // the batch keeps it
 	}
-	var local Partition
+	var local request.Partition
 	if s.to.Node == self {
-		local, _ = b.cfg.Partitions.Replica(raftGroup)
+		local, _ = b.env.Partitions.Replica(raftGroup)
 	}
 	switch {
 	case s.to.Node < 0:
@@ -298,15 +301,15 @@ func (c *produceCall) send(ctx context.Context, i int, again bool) {
 		c.complete(i, noCapacity())
 		return
 	}
-	began := b.cfg.Clock.Now()
+	began := b.env.Clock.Now()
 	unsealed, routes, img, mode, incarnation := c.unsealed, c.routes(), c.img, c.rc.Mode, s.incarnation
 	if local != nil {
-		produce(local, s.to.Epoch, transaction, s.records, func(r ProduceResult) {
+		produce(local, s.to.Epoch, transaction, s.records, func(r partition.ProduceResult) {
 			o := b.outcomeOf(r, img, mode, raftGroup)
 			if o.BreaksRoute { // before the next batch gets the capacity
 				routes.Break(raftGroup, incarnation, !o.Resendable())
 			}
-			held.Release(b.cfg.Clock.Now().Sub(began), r.Err == nil)
+			held.Release(b.env.Clock.Now().Sub(began), r.Err == nil)
 			if c := unsealed.Load(); c != nil {
 				c.complete(i, o)
 			}
@@ -316,19 +319,19 @@ func (c *produceCall) send(ctx context.Context, i int, again bool) {
 	node := uint64(uint32(s.to.Node))
 	stream, ok := c.acquire(ctx, b.streams, node, n, again)
 	if !ok {
-		held.Release(b.cfg.Clock.Now().Sub(began), false)
+		held.Release(b.env.Clock.Now().Sub(began), false)
 		c.complete(i, noCapacity())
 		return
 	}
 	b.metrics.forwarded.Inc()
-	batch := &proxy.Batch{RaftGroup: raftGroup, Epoch: s.to.Epoch, Conn: c.rc.conn.id, Incarnation: s.incarnation, Transaction: transaction, Records: s.records}
-	routes.Forward(b.cfg.Forwarder, s.to.Node, batch, func(o proxy.Outcome) {
-		took := b.cfg.Clock.Now().Sub(began)
+	batch := &proxy.Batch{RaftGroup: raftGroup, Epoch: s.to.Epoch, Conn: c.conn.id, Incarnation: s.incarnation, Transaction: transaction, Records: s.records}
+	routes.Forward(b.env.Forwarder, s.to.Node, batch, func(o proxy.Outcome) {
+		took := b.env.Clock.Now().Sub(began)
 		stream.Release(took, o.Err == nil)
 		held.Release(took, o.Err == nil)
 		// The other node names a leader without knowing that the client has only one address.
 		if o.Err != nil && (o.Leader == proxy.NoLeader || mode.OneAddress) {
-			o.Leader = b.otherLeader(img, mode, raftGroup)
+			o.Leader = b.env.OtherLeader(img, mode, raftGroup)
 		}
 		if c := unsealed.Load(); c != nil {
 			c.complete(i, o)
@@ -387,7 +390,7 @@ const (
 	headerBytes  = record.BatchOverhead
 )
 
-func (c *produceCall) routes() *proxy.Routes { return &c.rc.conn.routes }
+func (c *produceCall) routes() *proxy.Routes { return &c.conn.routes }
 
 // final marks a failure that the client must learn of, so that the batch is not sent again from
 // here.
@@ -398,24 +401,24 @@ func final(o proxy.Outcome) proxy.Outcome {
 
 func (c *produceCall) notLeader(p *metadata.Partition, message string) proxy.Outcome {
 	o := proxy.Refused(kerr.NotLeaderForPartition)
-	o.Message, o.Leader, o.BreaksRoute = message, c.b.otherLeader(c.img, c.rc.Mode, p.Group), true
+	o.Message, o.Leader, o.BreaksRoute = message, c.b.env.OtherLeader(c.img, c.rc.Mode, p.Group), true
 	return o
 }
 
 // outcomeOf converts the result of a partition.
-func (b *Broker) outcomeOf(r ProduceResult, img *metadata.Image, mode ListenerConfig, raftGroup uint64) proxy.Outcome {
+func (b *Broker) outcomeOf(r partition.ProduceResult, img *metadata.Image, mode request.ListenerConfig, raftGroup uint64) proxy.Outcome {
 	o := proxy.Outcome{BaseOffset: r.BaseOffset, AppendTime: r.AppendTime, LogStart: r.LogStart, Leader: proxy.NoLeader}
 	if r.Err == nil {
 		return o
 	}
-	o.Err, o.Message, o.BaseOffset, o.AppendTime = errorOf(r.Err), r.Err.Error(), -1, -1
+	o.Err, o.Message, o.BaseOffset, o.AppendTime = request.ErrorOf(r.Err), r.Err.Error(), -1, -1
 	o.BreaksRoute = breaksRoute(r.Err)
 	var bad *partition.RecordErrors
 	if errors.As(r.Err, &bad) {
 		o.Records = bad.Records
 	}
 	if o.Err == kerr.NotLeaderForPartition {
-		o.Leader = b.otherLeader(img, mode, raftGroup)
+		o.Leader = b.env.OtherLeader(img, mode, raftGroup)
 	}
 	return o
 }
@@ -428,14 +431,14 @@ func (b *Broker) outcomeOf(r ProduceResult, img *metadata.Image, mode ListenerCo
 //
 // After the other errors, later batches of an idempotent producer fail by their sequence.
 func breaksRoute(err error) bool {
-	k := errorOf(err)
+	k := request.ErrorOf(err)
 	return k.Retriable && k != kerr.CorruptMessage && !errors.Is(err, partition.ErrEarlyBatch)
 }
 
 // written says whether this node's replica of a partition has applied the batch with that sequence,
 // or a later one.
 func (b *Broker) written(raftGroup uint64, s proxy.Sequence) bool {
-	p, ok := b.cfg.Partitions.Replica(raftGroup)
+	p, ok := b.env.Partitions.Replica(raftGroup)
 	if !ok {
 		return false
 	}
@@ -531,9 +534,9 @@ func (c *produceCall) await(ctx context.Context) {
 		return
 	default:
 	}
-	expired, stop := clock.After(c.b.cfg.Clock, c.remaining())
+	expired, stop := clock.After(c.b.env.Clock, c.remaining())
 	defer stop()
-	clock.Select(c.b.cfg.Clock, c.done, expired, ctx.Done())
+	clock.Select(c.b.env.Clock, c.done, expired, ctx.Done())
 }
 
 // remaining returns how much of the request's time is left.
@@ -544,12 +547,12 @@ func (c *produceCall) remaining() time.Duration {
 		// again that are already written.
 		timeout = min(timeout, time.Duration(ms)*time.Millisecond*9/10)
 	}
-	return timeout - c.b.cfg.Clock.Now().Sub(c.rc.Received)
+	return timeout - c.b.env.Clock.Now().Sub(c.rc.Received)
 }
 
 func (c *produceCall) response() *kmsg.ProduceResponse {
 	resp := kmsg.NewPtrProduceResponse()
-	nodes := nodeSet{img: c.img, mode: c.rc.Mode}
+	nodes := request.NodeSet{Image: c.img, Mode: c.rc.Mode}
 	i := 0
 	resp.Topics = make([]kmsg.ProduceResponseTopic, len(c.req.Topics))
 	for t := range c.req.Topics {
@@ -565,8 +568,8 @@ func (c *produceCall) response() *kmsg.ProduceResponse {
 			if o.Err == nil {
 				continue
 			}
-			c.b.metrics.refusal(c.rc.Key, o.Err)
-			po.ErrorCode, po.ErrorMessage = knownError(o.Err, c.rc).Code, &o.Message
+			c.b.env.CountRefusal(c.rc.Key, o.Err)
+			po.ErrorCode, po.ErrorMessage = request.KnownError(o.Err, c.rc).Code, &o.Message
 			if o.Err == kerr.TransactionAbortable && c.rc.Version < 11 {
 				po.ErrorCode = kerr.InvalidTxnState.Code
 			}
@@ -575,14 +578,14 @@ func (c *produceCall) response() *kmsg.ProduceResponse {
 				e.RelativeOffset, e.ErrorMessage = re.Index, kmsg.StringPtr(re.Message)
 				po.ErrorRecords = append(po.ErrorRecords, e)
 			}
-			if o.Err == kerr.NotLeaderForPartition && c.rc.Version >= 10 && nodes.add(o.Leader.Node) {
+			if o.Err == kerr.NotLeaderForPartition && c.rc.Version >= 10 && nodes.Add(o.Leader.Node) {
 				po.CurrentLeader.LeaderID, po.CurrentLeader.LeaderEpoch = o.Leader.Node, o.Leader.Epoch
 			}
 		}
 	}
-	for _, n := range nodes.list {
-		b, at := kmsg.NewProduceResponseBroker(), nodes.at(n)
-		b.NodeID, b.Host, b.Port, b.Rack = n.ID, at.Host, at.Port, rackOf(n)
+	for _, n := range nodes.Nodes {
+		b, at := kmsg.NewProduceResponseBroker(), nodes.At(n)
+		b.NodeID, b.Host, b.Port, b.Rack = n.ID, at.Host, at.Port, request.RackOf(n)
 		resp.Brokers = append(resp.Brokers, b)
 	}
 	return resp

@@ -486,8 +486,8 @@ func TestATimeoutOnTheStreamDoesNotRaiseTheLimit(t *testing.T) {
 	topic := f.topic("t", 1, 2)
 	raftGroup, b := f.part("t", 0).group, f.nodes[1].b
 	const limit = 1000 // for one batch and its overhead
-	b.inFlight = capacity.NewAdaptive(b.cfg.Clock, limit, limit, 100*limit)
-	b.streams = capacity.NewAdaptive(b.cfg.Clock, 1, 1, 1)
+	b.inFlight = capacity.NewAdaptive(b.env.Clock, limit, limit, 100*limit)
+	b.streams = capacity.NewAdaptive(b.env.Clock, 1, 1, 1)
 	b.streams.Add(2, 1) // the stream is full
 	b.inFlight.Add(raftGroup, 1)
 	var wg sync.WaitGroup

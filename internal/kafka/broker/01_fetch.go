@@ -14,7 +14,9 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
+	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
@@ -48,8 +50,8 @@ func init() {
 // fetchRead is the result of reading one partition.
 type fetchRead struct {
 	part      *fetchPart
-	local     Partition     // nil if this node does not answer for the partition
-	may       access.Permit // the client may read it
+	local     request.Partition // nil if this node does not answer for the partition
+	may       access.Permit     // the client may read it
 	topic     *metadata.Topic
 	raftGroup uint64
 	gone      bool // the topic or the partition does not exist, or the client may not read it
@@ -57,7 +59,7 @@ type fetchRead struct {
 	err       *kerr.Error
 	leader    proxy.Leader // to name with err
 	prefer    int32        // the node that the client should read from, -1 for this one
-	res       FetchResult
+	res       partition.FetchResult
 	buf       *[]byte // the pooled buffer that has res.Records
 	held      int     // bytes held of Broker.fetchHeld
 }
@@ -65,7 +67,7 @@ type fetchRead struct {
 // fetchOp is one fetch in progress.
 type fetchOp struct {
 	b        *Broker
-	rc       *RequestContext
+	rc       *request.Context
 	req      *kmsg.FetchRequest
 	plan     *plan
 	reads    []fetchRead
@@ -92,30 +94,23 @@ type fetchOp struct {
 	downloaded chan struct{}
 }
 
-const (
-	// minFetchBytes is the amount that a fetch may read when other fetches hold nearly all memory:
-	// one buffer full.
-	minFetchBytes = fetchBuffer
-	// fetchShare is the part of all memory that one fetch may hold: a quarter.
-	fetchShare = 4
-	// fetchMemoryTimeout is how long a fetch waits for memory. It is then answered without records.
-	fetchMemoryTimeout = 5 * time.Second
-)
+// fetchShare is the part of all memory that one fetch may hold: a quarter.
+const fetchShare = 4
 
 // readCommitted is the isolation level of clients that read committed records only.
 const readCommitted = 1
 
-func handleFetch(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleFetch(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.FetchRequest)
 	resp := &fetchResponse{FetchResponse: kmsg.NewPtrFetchResponse()}
 	p, kerror := b.sessions.plan(req)
 	if kerror != nil {
-		b.metrics.refusal(rc.Key, kerror)
+		b.env.CountRefusal(rc.Key, kerror)
 		resp.ErrorCode = kerror.Code
 		return resp, nil
 	}
 	op := &fetchOp{b: b, rc: rc, req: req, plan: p, committed: req.IsolationLevel == readCommitted}
-	op.wanted = min(max(int(req.MaxBytes), 0), b.cfg.MaxFetchBytes, max(b.cfg.FetchHeldBytes/fetchShare, minFetchBytes))
+	op.wanted = min(max(int(req.MaxBytes), 0), b.cfg.MaxFetchBytes, max(b.cfg.FetchHeldBytes/fetchShare, request.MinFetchBytes))
 	op.wanted, op.spent = rc.Quota.FetchAllowance(op.wanted)
 	op.maxBytes = op.wanted
 	op.minBytes = min(int(req.MinBytes), op.maxBytes)
@@ -128,14 +123,14 @@ func handleFetch(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Requ
 
 // resolve finds the replicas of the partitions.
 func (op *fetchOp) resolve() {
-	img := op.b.cfg.Cluster.Image()
+	img := op.b.env.Cluster.Image()
 	op.reads = make([]fetchRead, len(op.plan.parts))
 	for i := range op.reads {
 		r := &op.reads[i]
 		r.part = &op.plan.parts[i]
 		r.leader, r.prefer = proxy.NoLeader, -1
 		byID := op.req.Version >= 13
-		t, kerror := findTopic(img, byID, r.part.topic, r.part.id)
+		t, kerror := request.FindTopic(img, byID, r.part.Topic, r.part.ID)
 		r.topic = t
 		if op.refuse(r); r.refused {
 			continue
@@ -144,14 +139,14 @@ func (op *fetchOp) resolve() {
 			r.err, r.gone = kerror, true
 			continue
 		}
-		p, kerror := findPartition(t, r.part.index)
+		p, kerror := request.FindPartition(t, r.part.Index)
 		if kerror != nil {
 			r.err, r.gone, r.topic = kerror, true, nil
 			continue
 		}
 		r.raftGroup = p.Group
-		local, ok := op.b.cfg.Partitions.Replica(p.Group)
-		if node, _ := op.b.elsewhere(op.rc, p.Group); node >= 0 && !(ok && op.b.serves(p, local, r.part.offset)) {
+		local, ok := op.b.env.Partitions.Replica(p.Group)
+		if node, _ := op.b.env.Elsewhere(op.rc, p.Group); node >= 0 && !(ok && op.b.serves(p, local, r.part.offset)) {
 			if op.remote == nil {
 				op.remote = &remoteFetch{op: op}
 			}
@@ -162,14 +157,14 @@ func (op *fetchOp) resolve() {
 			r.local = local
 			continue
 		}
-		r.err, r.leader = kerr.NotLeaderForPartition, op.b.otherLeader(img, op.rc.Mode, p.Group)
+		r.err, r.leader = kerr.NotLeaderForPartition, op.b.env.OtherLeader(img, op.rc.Mode, p.Group)
 	}
 }
 
 // refuse withholds a partition that the client may not read. A topic that does not exist is refused
 // by its name, as one that exists.
 func (op *fetchOp) refuse(r *fetchRead) {
-	name := r.part.topic
+	name := r.part.Topic
 	if r.topic != nil {
 		name = r.topic.Name
 	}
@@ -186,7 +181,7 @@ func (op *fetchOp) refuse(r *fetchRead) {
 func (op *fetchOp) exclude(r *fetchRead, why *kerr.Error) {
 	op.drop(r)
 	r.refused, r.gone, r.local = true, true, nil
-	r.err, r.res = why, FetchResult{HighWatermark: -1, LastStable: -1, LogStart: -1}
+	r.err, r.res = why, partition.FetchResult{HighWatermark: -1, LastStable: -1, LogStart: -1}
 }
 
 // checkAgain refuses the partitions that the client may not read any more, because its user was
@@ -255,14 +250,14 @@ func (op *fetchOp) reserve(ctx context.Context) int64 {
 	held := op.b.fetchHeld
 	switch {
 	case op.holdsRemote():
-		held.Add(minFetchBytes)
-	case op.starved, op.spent, !held.Acquire(ctx, minFetchBytes, fetchMemoryTimeout, op.b.draining.ch):
+		held.Add(request.MinFetchBytes)
+	case op.starved, op.spent, !held.Acquire(ctx, request.MinFetchBytes, request.FetchMemoryTimeout, op.b.env.Draining):
 		op.starved = true
 		return 0
 	}
-	extra := held.AcquireUpTo(min(int64(op.wanted), op.partsBytes()) - minFetchBytes)
-	op.maxBytes = min(op.wanted, minFetchBytes+int(extra))
-	return minFetchBytes + extra
+	extra := held.AcquireUpTo(min(int64(op.wanted), op.partsBytes()) - request.MinFetchBytes)
+	op.maxBytes = min(op.wanted, request.MinFetchBytes+int(extra))
+	return request.MinFetchBytes + extra
 }
 
 // partsBytes returns how much the client wants at most from all partitions together.
@@ -280,7 +275,7 @@ func (op *fetchOp) partsBytes() (n int64) {
 func (op *fetchOp) readLocal(r *fetchRead) {
 	r.err, r.leader = nil, proxy.NoLeader
 	end := r.local.Readable(op.committed)
-	req := FetchRequest{
+	req := partition.FetchRequest{
 		Offset: r.part.offset, CurrentLeaderEpoch: r.part.currentEpoch, LastFetchedEpoch: r.part.lastFetchedEpoch,
 		MaxBytes: max(min(int(r.part.maxBytes), op.maxBytes-op.bytes), 0), Exact: op.bytes > 0, Follower: op.mayFollow(r.raftGroup),
 		Span: !op.rc.FromPeer, Committed: op.committed,
@@ -322,23 +317,19 @@ func (op *fetchOp) readLocal(r *fetchRead) {
 	r.res = res
 }
 
-// confirmTimeout bounds how long one read of all partitions waits for quorums. It is below
-// remoteGrace, so that a forwarded fetch with very many such partitions is answered in time.
-const confirmTimeout = 3 * time.Second
-
 // confirmRange makes sure that this replica leads before a client gets OFFSET_OUT_OF_RANGE for an
 // offset beyond the end of the log, because consumers reset their position then. An isolated
 // replica may still believe that it leads, and lack the new leader's records. An offset before
 // the log start is confirmed if the log may be a deleted topic's. The first wait sets deadline.
 func (op *fetchOp) confirmRange(ctx context.Context, r *fetchRead, deadline *time.Time) {
-	if r.err != kerr.OffsetOutOfRange || r.part.offset < r.local.LogStart() && !mayReachDeleted(op.rc) {
+	if r.err != kerr.OffsetOutOfRange || r.part.offset < r.local.LogStart() && !op.rc.MayReachDeleted() {
 		return
 	}
-	now := op.b.cfg.Clock.Now()
+	now := op.b.env.Clock.Now()
 	if deadline.IsZero() {
-		*deadline = now.Add(confirmTimeout)
+		*deadline = now.Add(request.ConfirmTimeout)
 	}
-	ctx, cancel := clock.WithTimeout(ctx, op.b.cfg.Clock, deadline.Sub(now))
+	ctx, cancel := clock.WithTimeout(ctx, op.b.env.Clock, deadline.Sub(now))
 	defer cancel()
 	if r.local.Confirm(ctx) != nil {
 		r.err, r.leader = kerr.NotLeaderForPartition, op.b.currentLeader(op.rc.Mode, r.raftGroup)
@@ -349,13 +340,13 @@ func (op *fetchOp) confirmRange(ctx context.Context, r *fetchRead, deadline *tim
 
 // failed records why a partition could not be read.
 func (op *fetchOp) failed(r *fetchRead, err error) {
-	r.res, r.prefer = FetchResult{HighWatermark: -1, LastStable: -1, LogStart: -1}, -1
+	r.res, r.prefer = partition.FetchResult{HighWatermark: -1, LastStable: -1, LogStart: -1}, -1
 	// The partitions of a deleted topic are closed before they are removed.
-	if _, kerror := findTopic(op.b.cfg.Cluster.Image(), op.req.Version >= 13, r.part.topic, r.part.id); kerror != nil {
+	if _, kerror := request.FindTopic(op.b.env.Cluster.Image(), op.req.Version >= 13, r.part.Topic, r.part.ID); kerror != nil {
 		r.err = kerror
 		return
 	}
-	r.err = fetchError(err)
+	r.err = request.FetchError(err)
 	if r.err == kerr.NotLeaderForPartition || r.err == kerr.FencedLeaderEpoch {
 		r.leader = op.b.currentLeader(op.rc.Mode, r.raftGroup)
 	}
@@ -364,22 +355,22 @@ func (op *fetchOp) failed(r *fetchRead, err error) {
 // mayFollow says whether the replica on this node answers although it does not lead. A replica that
 // does not keep up sends the consumers of its rack back to the leader: they would get nothing here.
 func (op *fetchOp) mayFollow(raftGroup uint64) bool {
-	cluster := op.b.cfg.Cluster
+	cluster := op.b.env.Cluster
 	node, epoch := cluster.Leader(raftGroup)
 	if node < 0 || node == cluster.NodeID() {
 		return false
 	}
-	return op.rc.Mode.OneAddress || op.nearby && keepsUp(cluster, raftGroup) || !op.b.leaderChanges.Old(raftGroup, epoch)
+	return op.rc.Mode.OneAddress || op.nearby && keepsUp(cluster, raftGroup) || !op.b.env.LeaderChanges.Old(raftGroup, epoch)
 }
 
 // currentLeader is otherLeader, but also names this node: a client that gets FENCED_LEADER_EPOCH
 // from it need not ask for metadata then.
-func (b *Broker) currentLeader(mode ListenerConfig, raftGroup uint64) proxy.Leader {
-	img := b.cfg.Cluster.Image()
-	if node, epoch := b.liveLeader(img, raftGroup); !mode.OneAddress && node == b.cfg.Cluster.NodeID() && epoch >= 0 {
+func (b *Broker) currentLeader(mode request.ListenerConfig, raftGroup uint64) proxy.Leader {
+	img := b.env.Cluster.Image()
+	if node, epoch := b.liveLeader(img, raftGroup); !mode.OneAddress && node == b.env.Cluster.NodeID() && epoch >= 0 {
 		return proxy.Leader{Node: node, Epoch: epoch}
 	}
-	return b.otherLeader(img, mode, raftGroup)
+	return b.env.OtherLeader(img, mode, raftGroup)
 }
 
 // respond fills the response: with every partition, or in an incremental fetch with those that have
@@ -389,22 +380,22 @@ func (op *fetchOp) respond(resp *fetchResponse) {
 	if op.plan.session != nil {
 		resp.SessionID = op.plan.session.id
 	}
-	nodes := nodeSet{img: op.b.cfg.Cluster.Image(), mode: op.rc.Mode}
-	topics := map[partKey]int{}
+	nodes := request.NodeSet{Image: op.b.env.Cluster.Image(), Mode: op.rc.Mode}
+	topics := map[request.PartKey]int{}
 	fetched := 0
 	for i := range op.reads {
 		r := &op.reads[i]
 		if op.plan.incremental && !r.changed() {
 			continue
 		}
-		k := r.part.partKey
-		k.index = 0
+		k := r.part.PartKey
+		k.Index = 0
 		at, ok := topics[k]
 		if !ok {
 			at = len(resp.Topics)
 			topics[k] = at
 			t := kmsg.NewFetchResponseTopic()
-			t.Topic, t.TopicID = k.topic, k.id
+			t.Topic, t.TopicID = k.Topic, k.ID
 			resp.Topics = append(resp.Topics, t)
 		}
 		out := kmsg.NewFetchResponseTopicPartition()
@@ -422,9 +413,9 @@ func (op *fetchOp) respond(resp *fetchResponse) {
 		resp.bytes += len(out.RecordBatches) + abortedBytes*len(out.AbortedTransactions)
 		resp.parts++
 	}
-	for _, n := range nodes.list {
-		b, at := kmsg.NewFetchResponseBroker(), nodes.at(n)
-		b.NodeID, b.Host, b.Port, b.Rack = n.ID, at.Host, at.Port, rackOf(n)
+	for _, n := range nodes.Nodes {
+		b, at := kmsg.NewFetchResponseBroker(), nodes.At(n)
+		b.NodeID, b.Host, b.Port, b.Rack = n.ID, at.Host, at.Port, request.RackOf(n)
 		resp.Brokers = append(resp.Brokers, b)
 	}
 	if op.plan.session != nil {
@@ -445,17 +436,17 @@ func (r *fetchRead) changed() bool {
 		r.res.HighWatermark != r.part.hw || r.res.LogStart != r.part.logStart
 }
 
-func (op *fetchOp) fill(out *kmsg.FetchResponseTopicPartition, r *fetchRead, nodes *nodeSet) {
-	out.Partition = r.part.index
+func (op *fetchOp) fill(out *kmsg.FetchResponseTopicPartition, r *fetchRead, nodes *request.NodeSet) {
+	out.Partition = r.part.Index
 	out.RecordBatches = []byte{} // null is allowed, but some clients fail on it
 	if op.committed || r.err != nil && (r.topic == nil || r.refused) {
 		out.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
 	}
 	if r.err != nil {
-		op.b.metrics.refusal(op.rc.Key, r.err)
-		out.ErrorCode = knownError(r.err, op.rc).Code
+		op.b.env.CountRefusal(op.rc.Key, r.err)
+		out.ErrorCode = request.KnownError(r.err, op.rc).Code
 		out.HighWatermark, out.LastStableOffset, out.LogStartOffset = -1, -1, -1
-		if op.rc.Version >= 16 && nodes.add(r.leader.Node) {
+		if op.rc.Version >= 16 && nodes.Add(r.leader.Node) {
 			out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = r.leader.Node, r.leader.Epoch
 		}
 		out.PreferredReadReplica = op.wayBack(r)

@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 	"github.com/chronik-go/chronik/internal/partition"
 )
@@ -42,27 +43,27 @@ func init() {
 // negative ones.
 var sinceVersion = map[int64]int16{-1: 1, -2: 1, -3: 7, -4: 8, -5: 9, -6: 11}
 
-func handleListOffsets(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleListOffsets(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.ListOffsetsRequest)
-	timeout := b.cfg.RequestTimeout
+	timeout := b.env.RequestTimeout
 	if rc.Version >= 10 && req.TimeoutMillis > 0 {
 		timeout = min(timeout, time.Duration(req.TimeoutMillis)*time.Millisecond)
 	}
-	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, timeout)
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, timeout)
 	defer cancel()
 
 	may, restore := withhold[kmsg.ListOffsetsRequestTopic, kmsg.ListOffsetsResponseTopic](b, rc, auth.Describe, &req.Topics,
 		func(t *kmsg.ListOffsetsRequestTopic) (string, bool) { return t.Topic, true })
 	resp := kmsg.NewPtrListOffsetsResponse()
 	resp.Topics = make([]kmsg.ListOffsetsResponseTopic, len(req.Topics))
-	img, outdated := b.cfg.Cluster.Image(), false
+	img, outdated := b.env.Cluster.Image(), false
 	if rc.Mode.OneAddress && !hasListed(img, req) {
-		img, outdated = latestImage(b, ctx)
+		img, outdated = b.env.LatestImage(ctx)
 	}
-	asked, answered := map[partKey]int{}, map[partKey]bool{}
+	asked, answered := map[request.PartKey]int{}, map[request.PartKey]bool{}
 	for i := range req.Topics {
 		for j := range req.Topics[i].Partitions {
-			asked[partKey{topic: req.Topics[i].Topic, index: req.Topics[i].Partitions[j].Partition}]++
+			asked[request.PartKey{Topic: req.Topics[i].Topic, Index: req.Topics[i].Partitions[j].Partition}]++
 		}
 	}
 	var work []func()
@@ -72,7 +73,7 @@ func handleListOffsets(b *Broker, ctx context.Context, rc *RequestContext, r kms
 		ot.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, 0, len(rt.Partitions)) // allocated once, because work has pointers to its elements
 		for j := range rt.Partitions {
 			rp := &rt.Partitions[j]
-			k := partKey{topic: rt.Topic, index: rp.Partition}
+			k := request.PartKey{Topic: rt.Topic, Index: rp.Partition}
 			if answered[k] {
 				continue // a partition that is named twice is answered once
 			}
@@ -89,13 +90,13 @@ func handleListOffsets(b *Broker, ctx context.Context, rc *RequestContext, r kms
 					if outdated && kerror == kerr.UnknownTopicOrPartition {
 						kerror = kerr.NotLeaderForPartition
 					}
-					b.metrics.refusal(rc.Key, kerror)
+					b.env.CountRefusal(rc.Key, kerror)
 					op.ErrorCode, op.Timestamp, op.Offset, op.LeaderEpoch = kerror.Code, -1, -1, -1
 				}
 			})
 		}
 	}
-	inParallel(b.cfg.Clock, work, parallelLookups)
+	request.InParallel(b.env.Clock, work, request.ParallelLookups)
 	restore(&resp.Topics, refusedOffsets)
 	return resp, nil
 }
@@ -125,7 +126,7 @@ func refusedOffsets(t *kmsg.ListOffsetsRequestTopic) kmsg.ListOffsetsResponseTop
 	return out
 }
 
-func (b *Broker) listOffset(ctx context.Context, rc *RequestContext, may access.Permit, img *metadata.Image, rt *kmsg.ListOffsetsRequestTopic, rp *kmsg.ListOffsetsRequestTopicPartition, isolation int8, op *kmsg.ListOffsetsResponseTopicPartition) *kerr.Error {
+func (b *Broker) listOffset(ctx context.Context, rc *request.Context, may access.Permit, img *metadata.Image, rt *kmsg.ListOffsetsRequestTopic, rp *kmsg.ListOffsetsRequestTopicPartition, isolation int8, op *kmsg.ListOffsetsResponseTopicPartition) *kerr.Error {
 	if rp.Timestamp < 0 {
 		if since, known := sinceVersion[rp.Timestamp]; !known || rc.Version < since {
 			return kerr.UnsupportedVersion
@@ -140,11 +141,11 @@ func (b *Broker) listOffset(ctx context.Context, rc *RequestContext, may access.
 	}
 	offset, ts, epoch, err := at.local.ListOffset(ctx, rp.Timestamp, rp.CurrentLeaderEpoch, isolation == readCommitted)
 	// The offset of a deleted topic would skip records. The latest offset is confirmed already.
-	if err == nil && offset > 0 && rp.Timestamp != partition.TimestampLatest && mayReachDeleted(rc) {
+	if err == nil && offset > 0 && rp.Timestamp != partition.TimestampLatest && rc.MayReachDeleted() {
 		err = at.local.Confirm(ctx)
 	}
 	if err != nil {
-		return fetchError(err)
+		return request.FetchError(err)
 	}
 	op.Offset, op.Timestamp, op.LeaderEpoch = offset, ts, epoch
 	return nil
@@ -154,7 +155,7 @@ func (b *Broker) listOffset(ctx context.Context, rc *RequestContext, may access.
 func (b *Broker) listOffsetAt(ctx context.Context, may access.Permit, at *place, rp *kmsg.ListOffsetsRequestTopicPartition, isolation int8, op *kmsg.ListOffsetsResponseTopicPartition) *kerr.Error {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.SetVersion(11)
-	req.TimeoutMillis, req.IsolationLevel = int32(b.cfg.RequestTimeout/time.Millisecond), isolation
+	req.TimeoutMillis, req.IsolationLevel = int32(b.env.RequestTimeout/time.Millisecond), isolation
 	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: at.topic.Name, Partitions: []kmsg.ListOffsetsRequestTopicPartition{*rp}}}
 	bind(&req.Topics[0].UnknownTags, at.topic)
 	got, err := askLeader(b, ctx, may, at.node, req, func(r kmsg.Response) (parts []kmsg.ListOffsetsResponseTopicPartition) {
@@ -164,7 +165,7 @@ func (b *Broker) listOffsetAt(ctx context.Context, may access.Permit, at *place,
 		return parts
 	})
 	if err != nil {
-		return errorOf(err)
+		return request.ErrorOf(err)
 	}
 	if got.ErrorCode == kerr.UnknownTopicOrPartition.Code { // that node may be behind this one
 		return kerr.NotLeaderForPartition

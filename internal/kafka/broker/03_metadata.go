@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -44,19 +45,19 @@ func init() {
 	})
 }
 
-func handleMetadata(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleMetadata(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.MetadataRequest)
 	all := req.Topics == nil || rc.Version == 0 && len(req.Topics) == 0
-	checked := b.cfg.Cluster.Image()
+	checked := b.env.Cluster.Image()
 	refused := b.refuseMetadata(rc, checked, req, all)
 	created := map[string]error{}
 	if b.cfg.AutoCreateTopics && !all && (rc.Version < 4 || req.AllowAutoTopicCreation) {
 		created = b.autoCreate(ctx, rc, checked, req)
 	}
 
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	asked, size := askedOnce(img, req, all)
-	if err := b.reserve(ctx, rc, size); err != nil {
+	if err := b.env.Reserve(ctx, rc, size); err != nil {
 		return nil, err
 	}
 	if len(created) == 0 {
@@ -85,7 +86,7 @@ func handleMetadata(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.R
 			t, missing.ErrorCode = nil, kerr.TopicAuthorizationFailed.Code
 		}
 		if t == nil {
-			b.metrics.refusal(rc.Key, kerr.ErrorForCode(missing.ErrorCode).(*kerr.Error))
+			b.env.CountRefusal(rc.Key, kerr.ErrorForCode(missing.ErrorCode).(*kerr.Error))
 			resp.Topics = append(resp.Topics, missing)
 			continue
 		}
@@ -100,7 +101,7 @@ func handleMetadata(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.R
 // refuseMetadata takes the topics from a request that the client may not describe, and those that
 // do not exist and that it may not create. It returns the answers for them. This comes before
 // everything that takes time, so that the time says nothing about whether a topic exists.
-func (b *Broker) refuseMetadata(rc *RequestContext, img *metadata.Image, req *kmsg.MetadataRequest, all bool) (refused []kmsg.MetadataResponseTopic) {
+func (b *Broker) refuseMetadata(rc *request.Context, img *metadata.Image, req *kmsg.MetadataRequest, all bool) (refused []kmsg.MetadataResponseTopic) {
 	if rc.Policy == nil || all {
 		return nil
 	}
@@ -125,7 +126,7 @@ func (b *Broker) refuseMetadata(rc *RequestContext, img *metadata.Image, req *km
 		}
 		if k := keyOfTopic(rt.Topic, rt.TopicID); !answered[k] {
 			answered[k] = true
-			b.metrics.refusal(rc.Key, kerr.TopicAuthorizationFailed)
+			b.env.CountRefusal(rc.Key, kerr.TopicAuthorizationFailed)
 			refused = append(refused, out)
 		}
 		return true
@@ -135,7 +136,7 @@ func (b *Broker) refuseMetadata(rc *RequestContext, img *metadata.Image, req *km
 
 // mayCreate says whether the client may create a topic: any topic, or one of that name. Whoever
 // creates a topic chooses its configs, so the server's own topics always need an ACL.
-func (b *Broker) mayCreate(rc *RequestContext, name string) bool {
+func (b *Broker) mayCreate(rc *request.Context, name string) bool {
 	anyTopic := b.guard.Sees(rc.Subject, auth.Create, auth.Cluster, auth.ClusterName)
 	if access.Enforced(rc.Policy) && auth.ServersTopic(name) {
 		anyTopic = rc.Policy.Granted(rc.Who.Principal, rc.Who.Host, auth.Create, auth.Cluster, auth.ClusterName)
@@ -236,7 +237,7 @@ func (b *Broker) askedTopic(img *metadata.Image, rt *kmsg.MetadataRequestTopic, 
 		missing.ErrorCode = kerr.UnknownTopicOrPartition.Code
 	case errors.Is(err, controller.ErrInvalidTopic), errors.Is(err, controller.ErrInvalidReplicationFactor), errors.Is(err, controller.ErrPolicy),
 		errors.Is(err, controller.ErrInvalidPartitions), errors.Is(err, controller.ErrInvalidConfig), errors.Is(err, controller.ErrInvalidRequest):
-		missing.ErrorCode = codeOf(err) // a retry would fail too
+		missing.ErrorCode = request.CodeOf(err) // a retry would fail too
 	default:
 		missing.ErrorCode = kerr.LeaderNotAvailable.Code // it will exist soon
 	}
@@ -247,7 +248,7 @@ func (b *Broker) askedTopic(img *metadata.Image, rt *kmsg.MetadataRequestTopic, 
 // little for their leaders. It returns an error or nil for each. An internal topic gets its
 // coordinator's settings, as in Kafka. img must be the image of refuseMetadata, which checks the
 // permission to create a topic only if that image lacks the topic.
-func (b *Broker) autoCreate(ctx context.Context, rc *RequestContext, img *metadata.Image, req *kmsg.MetadataRequest) map[string]error {
+func (b *Broker) autoCreate(ctx context.Context, rc *request.Context, img *metadata.Image, req *kmsg.MetadataRequest) map[string]error {
 	tried := map[string]error{}
 	var topics []controller.NewTopic
 	var internal []string
@@ -267,7 +268,7 @@ func (b *Broker) autoCreate(ctx context.Context, rc *RequestContext, img *metada
 		}
 		if reserved(*rt.Topic) {
 			tried[*rt.Topic] = kerr.UnknownTopicOrPartition
-			b.complain("topic not auto-created, because a link may copy one of that name", "topic", shortName(*rt.Topic))
+			b.env.Complain("topic not auto-created, because a link may copy one of that name", "topic", request.ShortName(*rt.Topic))
 			continue
 		}
 		topics = append(topics, controller.NewTopic{Name: *rt.Topic, Partitions: -1, ReplicationFactor: -1})
@@ -275,7 +276,7 @@ func (b *Broker) autoCreate(ctx context.Context, rc *RequestContext, img *metada
 	if len(tried) == 0 {
 		return tried
 	}
-	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.AutoCreateWait)
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.cfg.AutoCreateWait)
 	defer cancel()
 	var await, made []string
 	for _, name := range internal {
@@ -287,7 +288,7 @@ func (b *Broker) autoCreate(ctx context.Context, rc *RequestContext, img *metada
 			await = append(await, name)
 		}
 	}
-	for _, r := range b.cfg.Controller.CreateTopics(ctx, topics, false) {
+	for _, r := range b.env.Controller.CreateTopics(ctx, topics, false) {
 		tried[r.Name] = r.Err
 		if r.Err == nil {
 			rc.Quota.Spend(quota.MutationRate, float64(r.Partitions))
@@ -296,19 +297,19 @@ func (b *Broker) autoCreate(ctx context.Context, rc *RequestContext, img *metada
 		if r.Err == nil || errors.Is(r.Err, controller.ErrTopicExists) {
 			await = append(await, r.Name)
 		} else {
-			b.complain("topic not auto-created", "topic", shortName(r.Name), "error", r.Err)
+			b.env.Complain("topic not auto-created", "topic", request.ShortName(r.Name), "error", r.Err)
 		}
 	}
 	b.changedTopics(rc, "topics were created because a client has asked for them", made)
 	// If the time runs out, the answer has error 5 for the partitions without a leader.
-	_ = b.cfg.Cluster.Await(ctx, func() bool { return b.haveLeaders(await) })
+	_ = b.env.Cluster.Await(ctx, func() bool { return b.haveLeaders(await) })
 	return tried
 }
 
 // haveLeaders says whether every partition of these topics has a leader that clients can be sent
 // to.
 func (b *Broker) haveLeaders(names []string) bool {
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	for _, name := range names {
 		t := img.Topics.At(name)
 		if t == nil {
@@ -339,7 +340,7 @@ func leadersIn(topics []kmsg.MetadataResponseTopic) map[int32]bool {
 
 // brokers lists the live nodes and those that the answer names as leaders, by id, if they have the
 // client's listener. In one-address mode it lists the one broker that clients see.
-func (b *Broker) brokers(img *metadata.Image, mode ListenerConfig, named map[int32]bool) []kmsg.MetadataResponseBroker {
+func (b *Broker) brokers(img *metadata.Image, mode request.ListenerConfig, named map[int32]bool) []kmsg.MetadataResponseBroker {
 	out := []kmsg.MetadataResponseBroker{}
 	add := func(id int32, host string, port int32, rack *string) {
 		n := kmsg.NewMetadataResponseBroker()
@@ -352,14 +353,14 @@ func (b *Broker) brokers(img *metadata.Image, mode ListenerConfig, named map[int
 	}
 	for _, id := range slices.Sorted(maps.Keys(img.Nodes)) {
 		n := img.Nodes[id]
-		if at, ok := mode.endpoint(n); ok && (named[id] || b.cfg.Cluster.Live(id)) {
-			add(id, at.Host, at.Port, rackOf(n))
+		if at, ok := mode.Endpoint(n); ok && (named[id] || b.env.Cluster.Live(id)) {
+			add(id, at.Host, at.Port, request.RackOf(n))
 		}
 	}
 	return out
 }
 
-func (b *Broker) metadataTopic(img *metadata.Image, rc *RequestContext, t *metadata.Topic, operations bool) kmsg.MetadataResponseTopic {
+func (b *Broker) metadataTopic(img *metadata.Image, rc *request.Context, t *metadata.Topic, operations bool) kmsg.MetadataResponseTopic {
 	out := kmsg.NewMetadataResponseTopic()
 	out.Topic, out.TopicID, out.IsInternal = &t.Name, t.ID, t.Internal
 	out.AuthorizedOperations = operationsNotAsked
@@ -373,7 +374,7 @@ func (b *Broker) metadataTopic(img *metadata.Image, rc *RequestContext, t *metad
 	return out
 }
 
-func (b *Broker) metadataPartition(img *metadata.Image, rc *RequestContext, p *metadata.Partition, out *kmsg.MetadataResponseTopicPartition) {
+func (b *Broker) metadataPartition(img *metadata.Image, rc *request.Context, p *metadata.Partition, out *kmsg.MetadataResponseTopicPartition) {
 	out.Default()
 	out.Partition = p.Index
 	node, epoch := b.liveLeader(img, p.Group)
@@ -387,7 +388,7 @@ func (b *Broker) metadataPartition(img *metadata.Image, rc *RequestContext, p *m
 		return
 	}
 	out.Leader = node
-	if _, ok := rc.Mode.endpoint(img.Nodes[node]); !ok {
+	if _, ok := rc.Mode.Endpoint(img.Nodes[node]); !ok {
 		out.Leader, out.ErrorCode = -1, kerr.LeaderNotAvailable.Code
 		if node >= 0 && rc.Version >= 6 {
 			out.ErrorCode = kerr.ListenerNotFound.Code

@@ -12,6 +12,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 func metadataReq(allow bool, names ...string) *kmsg.MetadataRequest {
@@ -333,7 +334,7 @@ func TestMetadataOneAddressView(t *testing.T) {
 // A listener with port 0 is named with the port that it was bound to.
 func TestOneAddressOnAnyPort(t *testing.T) {
 	f := newFleet(t, 1, func(_ int32, c *Config) {
-		c.Listeners = map[string]ListenerConfig{"one": {OneAddress: true, Host: "lb.example"}}
+		c.Listeners = map[string]request.ListenerConfig{"one": {OneAddress: true, Host: "lb.example"}}
 	})
 	c := f.nodes[1].dial(t, "one")
 	port := int32(f.nodes[1].srv.Addr("one").(*net.TCPAddr).Port)

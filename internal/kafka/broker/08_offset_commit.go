@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -35,18 +36,18 @@ func init() {
 	})
 }
 
-func handleOffsetCommit(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleOffsetCommit(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.OffsetCommitRequest)
 	may := b.guard.Permit(rc.Subject, auth.Read, auth.Group, req.Group)
 	if !may.Given() {
-		b.metrics.refusal(rc.Key, kerr.GroupAuthorizationFailed)
+		b.env.CountRefusal(rc.Key, kerr.GroupAuthorizationFailed)
 		resp := kmsg.NewPtrOffsetCommitResponse()
 		for i := range req.Topics {
 			resp.Topics = append(resp.Topics, refusedCommit(&req.Topics[i], kerr.GroupAuthorizationFailed))
 		}
 		return resp, nil
 	}
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	_, restore := withhold[kmsg.OffsetCommitRequestTopic, kmsg.OffsetCommitResponseTopic](b, rc, auth.Read, &req.Topics, func(t *kmsg.OffsetCommitRequestTopic) (string, bool) {
 		return nameOf(img, rc.Version >= 10, t.Topic, t.TopicID)
 	})
@@ -68,13 +69,13 @@ func refusedCommit(t *kmsg.OffsetCommitRequestTopic, k *kerr.Error) kmsg.OffsetC
 }
 
 // commitOffsets commits the offsets that the client may commit.
-func (b *Broker) commitOffsets(ctx context.Context, rc *RequestContext, may access.Permit, img *metadata.Image, req *kmsg.OffsetCommitRequest) (*kmsg.OffsetCommitResponse, error) {
-	answer, err := b.fromCoordinator(ctx, rc, may, req.Group, b.cfg.RequestTimeout, req)
+func (b *Broker) commitOffsets(ctx context.Context, rc *request.Context, may access.Permit, img *metadata.Image, req *kmsg.OffsetCommitRequest) (*kmsg.OffsetCommitResponse, error) {
+	answer, err := b.fromCoordinator(ctx, rc, may, req.Group, b.env.RequestTimeout, req)
 	if answer != nil {
 		return answer.(*kmsg.OffsetCommitResponse), nil
 	}
 	if err == nil {
-		img, err = b.presentImage(ctx)
+		img, err = b.env.PresentImage(ctx)
 	}
 	commit := group.CommitRequest{Group: req.Group, Generation: req.Generation, Member: req.MemberID, Instance: req.InstanceID, RetentionMs: -1, Version: rc.Version}
 	if rc.Version <= 4 {
@@ -87,7 +88,7 @@ func (b *Broker) commitOffsets(ctx context.Context, rc *RequestContext, may acce
 		rt, ot := &req.Topics[i], &resp.Topics[i]
 		ot.Topic, ot.TopicID = rt.Topic, rt.TopicID
 		ot.Partitions = make([]kmsg.OffsetCommitResponseTopicPartition, len(rt.Partitions))
-		t, kerror := findTopic(img, rc.Version >= 10, rt.Topic, rt.TopicID)
+		t, kerror := request.FindTopic(img, rc.Version >= 10, rt.Topic, rt.TopicID)
 		for j := range rt.Partitions {
 			rp, op := &rt.Partitions[j], &ot.Partitions[j]
 			op.Partition = rp.Partition
@@ -107,7 +108,7 @@ func (b *Broker) commitOffsets(ctx context.Context, rc *RequestContext, may acce
 // in the answer.
 type offsetCommit struct {
 	b          *Broker
-	rc         *RequestContext
+	rc         *request.Context
 	partitions []group.CommitPartition
 	codes      []*int16
 }
@@ -116,10 +117,10 @@ type offsetCommit struct {
 // partition, that is answered at once.
 func (c *offsetCommit) add(t *metadata.Topic, kerror *kerr.Error, p group.CommitPartition, text *string, code *int16) {
 	if kerror == nil {
-		_, kerror = findPartition(t, p.Partition)
+		_, kerror = request.FindPartition(t, p.Partition)
 	}
 	if kerror != nil {
-		*code, _ = c.b.refusal(c.rc, kerror)
+		*code, _ = c.b.env.Refusal(c.rc, kerror)
 		return
 	}
 	if p.Topic, p.TopicID = t.Name, t.ID; text != nil {
@@ -136,13 +137,13 @@ func (c *offsetCommit) write(ctx context.Context, err error, commit func(done fu
 	}
 	var each []error
 	if err == nil {
-		each, err = wait(c.b, ctx, c.b.cfg.RequestTimeout, commit)
+		each, err = request.Wait(c.b.env, ctx, c.b.env.RequestTimeout, commit)
 	}
 	for i, code := range c.codes {
 		e := err
 		if e == nil {
 			e = each[i]
 		}
-		*code, _ = c.b.refusal(c.rc, e)
+		*code, _ = c.b.env.Refusal(c.rc, e)
 	}
 }

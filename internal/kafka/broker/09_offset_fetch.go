@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
@@ -37,10 +38,10 @@ func init() {
 	})
 }
 
-func handleOffsetFetch(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleOffsetFetch(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.OffsetFetchRequest)
 	resp := kmsg.NewPtrOffsetFetchResponse()
-	if err := b.reserveAnswer(ctx, rc, b.allOffsetBytes(rc, req)); err != nil {
+	if err := b.env.ReserveAnswer(ctx, rc, b.allOffsetBytes(rc, req)); err != nil {
 		return nil, err
 	}
 	groups := req.Groups
@@ -56,7 +57,7 @@ func handleOffsetFetch(b *Broker, ctx context.Context, rc *RequestContext, r kms
 		groups = []kmsg.OffsetFetchRequestGroup{g}
 	}
 	answers := make([]kmsg.OffsetFetchResponseGroup, len(groups))
-	err := collect(b, ctx, rc, answers, func(i int, out *kmsg.OffsetFetchResponseGroup) int64 {
+	err := request.Collect(b.env, ctx, rc, answers, func(i int, out *kmsg.OffsetFetchResponseGroup) int64 {
 		b.fetchOffsets(ctx, rc, &groups[i], req.RequireStable, out)
 		return offsetBytes(&groups[i], out)
 	})
@@ -73,7 +74,7 @@ func handleOffsetFetch(b *Broker, ctx context.Context, rc *RequestContext, r kms
 
 // allOffsetBytes estimates the memory of all offsets of the groups that are asked for without
 // topics, if this node coordinates them.
-func (b *Broker) allOffsetBytes(rc *RequestContext, req *kmsg.OffsetFetchRequest) (n int64) {
+func (b *Broker) allOffsetBytes(rc *request.Context, req *kmsg.OffsetFetchRequest) (n int64) {
 	if b.cfg.Groups == nil {
 		return 0
 	}
@@ -113,7 +114,7 @@ func offsetBytes(rg *kmsg.OffsetFetchRequestGroup, out *kmsg.OffsetFetchResponse
 
 // oldOffsets converts the answer of one group to the form before v8. v1 has errors of partitions
 // only.
-func oldOffsets(rc *RequestContext, g *kmsg.OffsetFetchRequestGroup, in *kmsg.OffsetFetchResponseGroup, resp *kmsg.OffsetFetchResponse) {
+func oldOffsets(rc *request.Context, g *kmsg.OffsetFetchRequestGroup, in *kmsg.OffsetFetchResponseGroup, resp *kmsg.OffsetFetchResponse) {
 	resp.ErrorCode = in.ErrorCode
 	resp.Topics = []kmsg.OffsetFetchResponseTopic{}
 	if in.ErrorCode != 0 && rc.Version < 2 {
@@ -146,12 +147,12 @@ func failedOffsets(t kmsg.OffsetFetchRequestGroupTopic, code int16) kmsg.OffsetF
 }
 
 // fetchOffsets answers for one group.
-func (b *Broker) fetchOffsets(ctx context.Context, rc *RequestContext, rg *kmsg.OffsetFetchRequestGroup, stable bool, out *kmsg.OffsetFetchResponseGroup) {
+func (b *Broker) fetchOffsets(ctx context.Context, rc *request.Context, rg *kmsg.OffsetFetchRequestGroup, stable bool, out *kmsg.OffsetFetchResponseGroup) {
 	out.Default()
 	out.Group, out.Topics = rg.Group, []kmsg.OffsetFetchResponseGroupTopic{}
 	may := b.guard.Permit(rc.Subject, auth.Describe, auth.Group, rg.Group)
 	if !may.Given() {
-		out.ErrorCode, _ = b.refusal(rc, kerr.GroupAuthorizationFailed)
+		out.ErrorCode, _ = b.env.Refusal(rc, kerr.GroupAuthorizationFailed)
 		return
 	}
 	switch {
@@ -161,7 +162,7 @@ func (b *Broker) fetchOffsets(ctx context.Context, rc *RequestContext, rg *kmsg.
 	default:
 		img, err := imageNaming(b, ctx, rc, rg.Topics, func(t kmsg.OffsetFetchRequestGroupTopic) [16]byte { return t.TopicID })
 		if err != nil {
-			out.ErrorCode, _ = b.refusal(rc, err)
+			out.ErrorCode, _ = b.env.Refusal(rc, err)
 			return
 		}
 		defer b.withholdOffsets(rc, img, rg, out)()
@@ -176,9 +177,9 @@ func (b *Broker) fetchOffsets(ctx context.Context, rc *RequestContext, rg *kmsg.
 		*out = *answer
 		return
 	}
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	if err == nil {
-		img, err = b.presentImage(ctx)
+		img, err = b.env.PresentImage(ctx)
 	}
 	byID := rc.Version >= 10
 	var ask []record.TopicPartition
@@ -186,7 +187,7 @@ func (b *Broker) fetchOffsets(ctx context.Context, rc *RequestContext, rg *kmsg.
 	for i, t := range rg.Topics {
 		names[i] = t.Topic
 		if byID {
-			known, kerror := findTopic(img, true, "", t.TopicID)
+			known, kerror := request.FindTopic(img, true, "", t.TopicID)
 			if kerror != nil {
 				names[i] = ""
 				continue
@@ -199,12 +200,12 @@ func (b *Broker) fetchOffsets(ctx context.Context, rc *RequestContext, rg *kmsg.
 	}
 	var got []group.FetchedOffset
 	if err == nil {
-		got, err = wait(b, ctx, b.cfg.RequestTimeout, func(done func([]group.FetchedOffset, error)) {
+		got, err = request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func([]group.FetchedOffset, error)) {
 			b.cfg.Groups.Fetch(group.FetchRequest{Group: rg.Group, Member: rg.MemberID, Epoch: rg.MemberEpoch, Partitions: ask, All: rg.Topics == nil, RequireStable: stable}, done)
 		})
 	}
 	if err != nil {
-		out.ErrorCode, _ = b.refusal(rc, err)
+		out.ErrorCode, _ = b.env.Refusal(rc, err)
 		return
 	}
 	if rg.Topics == nil {
@@ -230,27 +231,27 @@ func (b *Broker) fetchOffsets(ctx context.Context, rc *RequestContext, rg *kmsg.
 // coordinator may have heard of an id. So there an id counts as that of a deleted topic only if the
 // latest metadata lacks it. Unlike imageWith it does not change rc, because the groups of a request
 // are answered in parallel.
-func imageNaming[T any](b *Broker, ctx context.Context, rc *RequestContext, topics []T, id func(T) [16]byte) (*metadata.Image, error) {
-	img := b.cfg.Cluster.Image()
+func imageNaming[T any](b *Broker, ctx context.Context, rc *request.Context, topics []T, id func(T) [16]byte) (*metadata.Image, error) {
+	img := b.env.Cluster.Image()
 	unknown := func(t T) bool { return img.TopicsByID.At(id(t)) == nil }
 	if rc.Version < 10 || !slices.ContainsFunc(topics, unknown) {
 		return img, nil
 	}
 	if !rc.Mode.OneAddress {
-		return b.presentImage(ctx)
+		return b.env.PresentImage(ctx)
 	}
-	if latest, outdated := latestImage(b, ctx); !outdated {
+	if latest, outdated := b.env.LatestImage(ctx); !outdated {
 		return latest, nil
 	}
 	return nil, group.ErrNotAvailable
 }
 
 // hideOffsets removes the topics that the client may not describe from a list of all offsets.
-func hideOffsets(b *Broker, ctx context.Context, rc *RequestContext, out *kmsg.OffsetFetchResponseGroup) {
+func hideOffsets(b *Broker, ctx context.Context, rc *request.Context, out *kmsg.OffsetFetchResponseGroup) {
 	img, err := imageNaming(b, ctx, rc, out.Topics, func(t kmsg.OffsetFetchResponseGroupTopic) [16]byte { return t.TopicID })
 	if err != nil {
 		out.Topics = []kmsg.OffsetFetchResponseGroupTopic{}
-		out.ErrorCode, _ = b.refusal(rc, err)
+		out.ErrorCode, _ = b.env.Refusal(rc, err)
 		return
 	}
 	out.Topics = slices.DeleteFunc(out.Topics, func(t kmsg.OffsetFetchResponseGroupTopic) bool {
@@ -261,7 +262,7 @@ func hideOffsets(b *Broker, ctx context.Context, rc *RequestContext, out *kmsg.O
 
 // withholdOffsets takes the topics from the request for a group that the client may not describe.
 // restore adds refusals for them to the answer.
-func (b *Broker) withholdOffsets(rc *RequestContext, img *metadata.Image, rg *kmsg.OffsetFetchRequestGroup, out *kmsg.OffsetFetchResponseGroup) (restore func()) {
+func (b *Broker) withholdOffsets(rc *request.Context, img *metadata.Image, rg *kmsg.OffsetFetchRequestGroup, out *kmsg.OffsetFetchResponseGroup) (restore func()) {
 	all := rg.Topics
 	_, refuse := withhold[kmsg.OffsetFetchRequestGroupTopic, kmsg.OffsetFetchResponseGroupTopic](b, rc, auth.Describe, &rg.Topics,
 		func(t *kmsg.OffsetFetchRequestGroupTopic) (string, bool) {
@@ -277,7 +278,7 @@ func (b *Broker) withholdOffsets(rc *RequestContext, img *metadata.Image, rg *km
 }
 
 func offsetOf(o *group.FetchedOffset) kmsg.OffsetFetchResponseGroupTopicPartition {
-	return kmsg.OffsetFetchResponseGroupTopicPartition{Partition: o.Partition, Offset: o.Offset, LeaderEpoch: o.LeaderEpoch, Metadata: &o.Metadata, ErrorCode: codeOf(o.Err)}
+	return kmsg.OffsetFetchResponseGroupTopicPartition{Partition: o.Partition, Offset: o.Offset, LeaderEpoch: o.LeaderEpoch, Metadata: &o.Metadata, ErrorCode: request.CodeOf(o.Err)}
 }
 
 // allOffsets groups the offsets of a group by topic; got is in the order of topics. A version with

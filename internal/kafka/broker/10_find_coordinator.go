@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -44,7 +45,7 @@ const (
 	coordinatorTransaction = 1
 )
 
-func handleFindCoordinator(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleFindCoordinator(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.FindCoordinatorRequest)
 	resp := kmsg.NewPtrFindCoordinatorResponse()
 	keys := req.CoordinatorKeys
@@ -63,19 +64,19 @@ func handleFindCoordinator(b *Broker, ctx context.Context, rc *RequestContext, r
 	switch {
 	case !slices.Contains(allowed, true): // nothing is created for a client that may do nothing
 	case req.CoordinatorType == coordinatorGroup:
-		waiting, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.AutoCreateWait)
+		waiting, cancel := clock.WithTimeout(ctx, b.env.Clock, b.cfg.AutoCreateWait)
 		defer cancel()
 		if err = b.ensureOffsetsTopic(waiting); err == nil {
-			_ = b.cfg.Cluster.Await(waiting, func() bool { return b.coordinatorsKnown(b.offsetsPartition, keys) })
+			_ = b.env.Cluster.Await(waiting, func() bool { return b.coordinatorsKnown(b.offsetsPartition, keys) })
 		}
 	case req.CoordinatorType == coordinatorTransaction:
-		waiting, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.AutoCreateWait)
+		waiting, cancel := clock.WithTimeout(ctx, b.env.Clock, b.cfg.AutoCreateWait)
 		defer cancel()
 		if err = b.ensureTransactionsTopic(waiting); err == nil {
-			_ = b.cfg.Cluster.Await(waiting, func() bool { return b.coordinatorsKnown(b.transactionPartition, keys) })
+			_ = b.env.Cluster.Await(waiting, func() bool { return b.coordinatorsKnown(b.transactionPartition, keys) })
 		}
 	default:
-		err = coded(kerr.InvalidRequest, "unknown coordinator key type")
+		err = request.Coded(kerr.InvalidRequest, "unknown coordinator key type")
 	}
 	partitionOf := b.offsetsPartition
 	if req.CoordinatorType == coordinatorTransaction {
@@ -100,19 +101,19 @@ func handleFindCoordinator(b *Broker, ctx context.Context, rc *RequestContext, r
 	return resp, nil
 }
 
-func (b *Broker) findCoordinator(rc *RequestContext, partitionOf partitionOf, key string, err error, out *kmsg.FindCoordinatorResponseCoordinator) {
+func (b *Broker) findCoordinator(rc *request.Context, partitionOf partitionOf, key string, err error, out *kmsg.FindCoordinatorResponseCoordinator) {
 	out.Default()
 	out.Key, out.NodeID, out.Port = key, -1, -1
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	node := int32(-1)
 	if err == nil {
 		node = b.coordinatorNode(img, partitionOf(img, key))
-		if _, reachable := rc.Mode.endpoint(img.Nodes[node]); node < 0 || !reachable && !rc.Mode.OneAddress {
-			err = coded(kerr.CoordinatorNotAvailable, kerr.CoordinatorNotAvailable.Description)
+		if _, reachable := rc.Mode.Endpoint(img.Nodes[node]); node < 0 || !reachable && !rc.Mode.OneAddress {
+			err = request.Coded(kerr.CoordinatorNotAvailable, kerr.CoordinatorNotAvailable.Description)
 		}
 	}
 	if err != nil {
-		out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+		out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 		return
 	}
 	out.ErrorMessage = kmsg.StringPtr("")
@@ -123,7 +124,7 @@ func (b *Broker) findCoordinator(rc *RequestContext, partitionOf partitionOf, ke
 		out.NodeID, out.Host, out.Port = frontID(img), rc.Mode.Host, rc.Mode.Port
 		return
 	}
-	at, _ := rc.Mode.endpoint(img.Nodes[node])
+	at, _ := rc.Mode.Endpoint(img.Nodes[node])
 	out.NodeID, out.Host, out.Port = node, at.Host, at.Port
 }
 
@@ -134,7 +135,7 @@ type partitionOf func(img *metadata.Image, id string) *metadata.Partition
 // ensureTransactionsTopic creates __transaction_state if it is missing.
 func (b *Broker) ensureTransactionsTopic(ctx context.Context) error {
 	if b.cfg.Transactions == nil || b.cfg.TransactionsTopic == nil {
-		return coded(kerr.CoordinatorNotAvailable, "this node serves no transactions")
+		return request.Coded(kerr.CoordinatorNotAvailable, "this node serves no transactions")
 	}
 	return b.ensureInternalTopic(ctx, txn.Topic, b.cfg.TransactionsTopic)
 }
@@ -151,7 +152,7 @@ func (b *Broker) coordinatorNode(img *metadata.Image, p *metadata.Partition) int
 
 // coordinatorsKnown says whether every key has a live coordinator.
 func (b *Broker) coordinatorsKnown(of partitionOf, keys []string) bool {
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	for _, k := range keys {
 		if b.coordinatorNode(img, of(img, k)) < 0 {
 			return false

@@ -7,6 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -33,17 +34,17 @@ func init() {
 	})
 }
 
-func handleJoinGroup(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleJoinGroup(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.JoinGroupRequest)
 	bound := joinBound(req.RebalanceTimeoutMillis)
 	answer, err := b.memberRequest(ctx, rc, req.Group, bound, req)
 	if answer != nil {
-		return reserveBuilt(b, ctx, rc, answer, joinedBytes(answer.(*kmsg.JoinGroupResponse)))
+		return b.env.ReserveBuilt(ctx, rc, answer, joinedBytes(answer.(*kmsg.JoinGroupResponse)))
 	}
 	result := group.JoinResult{Generation: -1}
 	if err == nil {
 		join := group.JoinRequest{
-			Group: req.Group, Member: req.MemberID, Instance: req.InstanceID, ClientID: clientID(rc), ClientHost: clientHost(rc),
+			Group: req.Group, Member: req.MemberID, Instance: req.InstanceID, ClientID: rc.Client(), ClientHost: rc.Host(),
 			SessionTimeout: req.SessionTimeoutMillis, RebalanceTimeout: req.RebalanceTimeoutMillis, ProtocolType: req.ProtocolType,
 			RequireMemberID: rc.Version >= 4, CanSkipAssignment: rc.Version >= 9,
 		}
@@ -53,13 +54,13 @@ func handleJoinGroup(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.
 		for _, p := range req.Protocols {
 			join.Protocols = append(join.Protocols, group.Protocol{Name: p.Name, Metadata: p.Metadata})
 		}
-		result, err = wait(b, ctx, bound, func(done func(group.JoinResult, error)) { b.cfg.Groups.Join(join, done) })
+		result, err = request.Wait(b.env, ctx, bound, func(done func(group.JoinResult, error)) { b.cfg.Groups.Join(join, done) })
 		if err != nil {
 			result.Generation = -1
 		}
 	}
 	resp := kmsg.NewPtrJoinGroupResponse()
-	resp.ErrorCode, _ = b.refusal(rc, err)
+	resp.ErrorCode, _ = b.env.Refusal(rc, err)
 	resp.Generation, resp.LeaderID, resp.MemberID, resp.SkipAssignment = result.Generation, result.Leader, result.Member, result.SkipAssignment
 	resp.Protocol = nullSince(rc, 7, result.Protocol)
 	if result.ProtocolType != "" {
@@ -71,7 +72,7 @@ func handleJoinGroup(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.
 		out.MemberID, out.InstanceID, out.ProtocolMetadata = m.ID, m.Instance, m.Metadata
 		resp.Members = append(resp.Members, out)
 	}
-	return resp, b.reserve(ctx, rc, int64(joinedBytes(resp))) // Until it is encoded, it shares the group's memory.
+	return resp, b.env.Reserve(ctx, rc, int64(joinedBytes(resp))) // Until it is encoded, it shares the group's memory.
 }
 
 // joinedBytes estimates the memory of the members in the answer to a leader.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -27,19 +28,19 @@ func init() {
 	})
 }
 
-func handleHeartbeat(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleHeartbeat(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.HeartbeatRequest)
-	answer, err := b.memberRequest(ctx, rc, req.Group, b.cfg.RequestTimeout, req)
+	answer, err := b.memberRequest(ctx, rc, req.Group, b.env.RequestTimeout, req)
 	if answer != nil {
 		return answer, nil
 	}
 	if err == nil {
 		beat := group.HeartbeatRequest{Group: req.Group, Generation: req.Generation, Member: req.MemberID, Instance: req.InstanceID}
-		_, err = waitAtRest(b, ctx, rc, func(done func(struct{}, error)) {
+		_, err = request.WaitAtRest(b.env, ctx, rc, func(done func(struct{}, error)) {
 			b.cfg.Groups.Heartbeat(beat, func(err error) { done(struct{}{}, err) })
 		})
 	}
 	resp := kmsg.NewPtrHeartbeatResponse()
-	resp.ErrorCode, _ = b.refusal(rc, err)
+	resp.ErrorCode, _ = b.env.Refusal(rc, err)
 	return resp, nil
 }

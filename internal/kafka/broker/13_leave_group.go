@@ -7,6 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -26,9 +27,9 @@ func init() {
 	})
 }
 
-func handleLeaveGroup(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleLeaveGroup(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.LeaveGroupRequest)
-	answer, err := b.memberRequest(ctx, rc, req.Group, b.cfg.RequestTimeout, req)
+	answer, err := b.memberRequest(ctx, rc, req.Group, b.env.RequestTimeout, req)
 	if answer != nil {
 		return answer, nil
 	}
@@ -41,20 +42,20 @@ func handleLeaveGroup(b *Broker, ctx context.Context, rc *RequestContext, r kmsg
 	}
 	var each []error
 	if err == nil {
-		each, err = wait(b, ctx, b.cfg.RequestTimeout, func(done func([]error, error)) { b.cfg.Groups.Leave(req.Group, members, done) })
+		each, err = request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func([]error, error)) { b.cfg.Groups.Leave(req.Group, members, done) })
 	}
 	resp := kmsg.NewPtrLeaveGroupResponse()
 	resp.Members = []kmsg.LeaveGroupResponseMember{}
 	switch {
 	case err != nil:
-		resp.ErrorCode, _ = b.refusal(rc, err)
+		resp.ErrorCode, _ = b.env.Refusal(rc, err)
 	case rc.Version < 3:
-		resp.ErrorCode, _ = b.refusal(rc, each[0])
+		resp.ErrorCode, _ = b.env.Refusal(rc, each[0])
 	default:
 		for i, m := range members {
 			out := kmsg.NewLeaveGroupResponseMember()
 			out.MemberID, out.InstanceID = m.Member, m.Instance
-			out.ErrorCode, _ = b.refusal(rc, each[i])
+			out.ErrorCode, _ = b.env.Refusal(rc, each[i])
 			resp.Members = append(resp.Members, out)
 		}
 	}

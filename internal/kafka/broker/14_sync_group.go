@@ -7,6 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -28,12 +29,12 @@ func init() {
 	})
 }
 
-func handleSyncGroup(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleSyncGroup(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.SyncGroupRequest)
 	bound := joinBound(0)
 	answer, err := b.memberRequest(ctx, rc, req.Group, bound, req)
 	if answer != nil {
-		return reserveBuilt(b, ctx, rc, answer, len(answer.(*kmsg.SyncGroupResponse).MemberAssignment))
+		return b.env.ReserveBuilt(ctx, rc, answer, len(answer.(*kmsg.SyncGroupResponse).MemberAssignment))
 	}
 	var result group.SyncResult
 	if err == nil {
@@ -42,17 +43,17 @@ func handleSyncGroup(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.
 		for _, a := range req.GroupAssignment {
 			sync.Assignments = append(sync.Assignments, group.Assignment{Member: a.MemberID, Data: a.MemberAssignment})
 		}
-		result, err = wait(b, ctx, bound, func(done func(group.SyncResult, error)) { b.cfg.Groups.Sync(sync, done) })
+		result, err = request.Wait(b.env, ctx, bound, func(done func(group.SyncResult, error)) { b.cfg.Groups.Sync(sync, done) })
 	}
 	resp := kmsg.NewPtrSyncGroupResponse()
 	resp.MemberAssignment = []byte{}
 	if err != nil {
-		resp.ErrorCode, _ = b.refusal(rc, err)
+		resp.ErrorCode, _ = b.env.Refusal(rc, err)
 		return resp, nil
 	}
 	resp.ProtocolType, resp.Protocol = &result.ProtocolType, &result.Protocol
 	if result.Assignment != nil {
 		resp.MemberAssignment = result.Assignment
 	}
-	return resp, b.reserve(ctx, rc, int64(len(resp.MemberAssignment))) // Until it is encoded, it shares the group's memory.
+	return resp, b.env.Reserve(ctx, rc, int64(len(resp.MemberAssignment))) // Until it is encoded, it shares the group's memory.
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -27,12 +28,12 @@ func init() {
 	})
 }
 
-func handleDescribeGroups(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleDescribeGroups(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.DescribeGroupsRequest)
 	resp := kmsg.NewPtrDescribeGroupsResponse()
 	groups := unique(req.Groups)
 	resp.Groups = make([]kmsg.DescribeGroupsResponseGroup, len(groups))
-	return resp, collect(b, ctx, rc, resp.Groups, func(i int, out *kmsg.DescribeGroupsResponseGroup) (size int64) {
+	return resp, request.Collect(b.env, ctx, rc, resp.Groups, func(i int, out *kmsg.DescribeGroupsResponseGroup) (size int64) {
 		b.describeGroup(ctx, rc, groups[i], req.IncludeAuthorizedOperations, out)
 		for j := range out.Members {
 			m := &out.Members[j]
@@ -42,7 +43,7 @@ func handleDescribeGroups(b *Broker, ctx context.Context, rc *RequestContext, r 
 	})
 }
 
-func (b *Broker) describeGroup(ctx context.Context, rc *RequestContext, id string, operations bool, out *kmsg.DescribeGroupsResponseGroup) {
+func (b *Broker) describeGroup(ctx context.Context, rc *request.Context, id string, operations bool, out *kmsg.DescribeGroupsResponseGroup) {
 	out.Default()
 	out.Group, out.Members = id, []kmsg.DescribeGroupsResponseGroupMember{}
 	out.AuthorizedOperations = operationsNotAsked
@@ -70,14 +71,14 @@ func (b *Broker) describeGroup(ctx context.Context, rc *RequestContext, id strin
 	}
 	var d group.Description
 	if err == nil {
-		d, err = wait(b, ctx, b.cfg.RequestTimeout, func(done func(group.Description, error)) { b.cfg.Groups.Describe(id, done) })
+		d, err = request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func(group.Description, error)) { b.cfg.Groups.Describe(id, done) })
 	}
-	if errorOf(err) == kerr.GroupIDNotFound {
+	if request.ErrorOf(err) == kerr.GroupIDNotFound {
 		out.State = group.Dead.String()
 		if rc.Version < 6 {
 			err = nil
 		} else {
-			err = coded(kerr.GroupIDNotFound, fmt.Sprintf("Group %s not found.", id))
+			err = request.Coded(kerr.GroupIDNotFound, fmt.Sprintf("Group %s not found.", id))
 		}
 	}
 	if err != nil {

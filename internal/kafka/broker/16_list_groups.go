@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -33,12 +34,12 @@ func init() {
 	})
 }
 
-func handleListGroups(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleListGroups(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.ListGroupsRequest)
 	resp := kmsg.NewPtrListGroupsResponse()
 	resp.Groups = []kmsg.ListGroupsResponseGroup{}
 	if b.cfg.Groups == nil {
-		resp.ErrorCode, _ = b.refusal(rc, group.ErrNotAvailable)
+		resp.ErrorCode, _ = b.env.Refusal(rc, group.ErrNotAvailable)
 		return resp, nil
 	}
 	text := func(g *kmsg.ListGroupsResponseGroup) int { return len(g.Group) + len(g.ProtocolType) }
@@ -46,7 +47,7 @@ func handleListGroups(b *Broker, ctx context.Context, rc *RequestContext, r kmsg
 		return b.groupsAt(ctx, rc, node, req)
 	})
 	if err != nil {
-		resp.ErrorCode, _ = b.refusal(rc, err)
+		resp.ErrorCode, _ = b.env.Refusal(rc, err)
 		return resp, nil
 	}
 	resp.Groups = append(resp.Groups, list...)
@@ -60,9 +61,9 @@ func handleListGroups(b *Broker, ctx context.Context, rc *RequestContext, r kmsg
 }
 
 // groupsAt returns the groups that a node coordinates.
-func (b *Broker) groupsAt(ctx context.Context, rc *RequestContext, node int32, req *kmsg.ListGroupsRequest) (groups []kmsg.ListGroupsResponseGroup, err error) {
-	if node != b.cfg.Cluster.NodeID() {
-		answer, err := b.askCoordinator(ctx, rc, access.ListPermit, node, b.cfg.RequestTimeout, req)
+func (b *Broker) groupsAt(ctx context.Context, rc *request.Context, node int32, req *kmsg.ListGroupsRequest) (groups []kmsg.ListGroupsResponseGroup, err error) {
+	if node != b.env.Cluster.NodeID() {
+		answer, err := b.askCoordinator(ctx, rc, access.ListPermit, node, b.env.RequestTimeout, req)
 		if err != nil {
 			return nil, group.ErrNotAvailable
 		}

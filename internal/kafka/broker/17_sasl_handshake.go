@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -26,12 +27,12 @@ func init() {
 	})
 }
 
-func startSASLHandshake(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (func(context.Context) (kmsg.Response, error), error) {
+func startSASLHandshake(c *conn, ctx context.Context, rc *request.Context, r kmsg.Request) (func(context.Context) (kmsg.Response, error), error) {
 	req := r.(*kmsg.SASLHandshakeRequest)
 	resp, ok := rc.Session.HandshakeAgain(ctx, req)
 	if !ok {
 		resp = req.ResponseKind().(*kmsg.SASLHandshakeResponse)
-		resp.ErrorCode, _ = b.refusal(rc, kerr.IllegalSaslState)
+		resp.ErrorCode, _ = c.b.env.Refusal(rc, kerr.IllegalSaslState)
 	}
 	return func(context.Context) (kmsg.Response, error) { return resp, nil }, nil
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -45,11 +46,11 @@ type feature struct {
 	min, max int16
 }
 
-func handleApiVersions(b *Broker, _ context.Context, rc *RequestContext, req kmsg.Request) (kmsg.Response, error) {
+func handleApiVersions(b *Broker, _ context.Context, rc *request.Context, req kmsg.Request) (kmsg.Response, error) {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.SetVersion(rc.Version)
 	if k := b.checkClient(rc, req.(*kmsg.ApiVersionsRequest)); k != nil {
-		resp.ErrorCode, _ = b.refusal(rc, k)
+		resp.ErrorCode, _ = b.env.Refusal(rc, k)
 		return resp, nil
 	}
 	for a := range served() {
@@ -75,13 +76,13 @@ func handleApiVersions(b *Broker, _ context.Context, rc *RequestContext, req kms
 	}
 	// Clients ignore -1, and expect an epoch that never decreases, like the index of the metadata
 	// log.
-	resp.FinalizedFeaturesEpoch = int64(b.cfg.Cluster.Image().Index)
+	resp.FinalizedFeaturesEpoch = int64(b.env.Cluster.Image().Index)
 	return resp, nil
 }
 
 // checkClient checks a client's statements about its software, and about the node and the cluster
 // that it expects.
-func (b *Broker) checkClient(rc *RequestContext, req *kmsg.ApiVersionsRequest) error {
+func (b *Broker) checkClient(rc *request.Context, req *kmsg.ApiVersionsRequest) error {
 	if rc.Version >= 3 && !(softwareName(req.ClientSoftwareName) && softwareName(req.ClientSoftwareVersion)) {
 		return kerr.InvalidRequest
 	}
@@ -91,8 +92,8 @@ func (b *Broker) checkClient(rc *RequestContext, req *kmsg.ApiVersionsRequest) e
 	if req.ClusterID == nil || req.NodeID == -1 {
 		return kerr.InvalidRequest // one is not allowed without the other
 	}
-	cluster := b.cfg.Cluster.Image().ClusterID // empty until this node has joined one
-	if cluster != "" && *req.ClusterID != cluster || !rc.Mode.OneAddress && req.NodeID != b.cfg.Cluster.NodeID() {
+	cluster := b.env.Cluster.Image().ClusterID // empty until this node has joined one
+	if cluster != "" && *req.ClusterID != cluster || !rc.Mode.OneAddress && req.NodeID != b.env.Cluster.NodeID() {
 		return kerr.RebootstrapRequired
 	}
 	return nil

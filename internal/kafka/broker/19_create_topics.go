@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -35,13 +36,13 @@ func init() {
 	})
 }
 
-func handleCreateTopics(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleCreateTopics(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.CreateTopicsRequest)
 	resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)
 	ctx, cancel := b.adminContext(ctx, req.TimeoutMillis)
 	defer cancel()
 
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	layers := b.configLayers(img)
 	exceeded := mayMutate(rc, 6)
 	seen := make(map[string]int, len(req.Topics))
@@ -62,7 +63,7 @@ func handleCreateTopics(b *Broker, ctx context.Context, rc *RequestContext, r km
 		nt, err := newTopic(t)
 		switch {
 		case n > 1:
-			err = coded(kerr.InvalidRequest, "Duplicate topic name.")
+			err = request.Coded(kerr.InvalidRequest, "Duplicate topic name.")
 		case t.Topic != metadata.MetadataTopic && !b.mayCreate(rc, t.Topic):
 			err = errTopicAccess
 		case err == nil:
@@ -79,13 +80,13 @@ func handleCreateTopics(b *Broker, ctx context.Context, rc *RequestContext, r km
 		return resp, nil
 	}
 
-	results := b.cfg.Controller.CreateTopics(ctx, ask, req.ValidateOnly)
+	results := b.env.Controller.CreateTopics(ctx, ask, req.ValidateOnly)
 	var index uint64
 	var created []string
 	warned := caveats{}
 	for i, slot := range at {
 		out := &resp.Topics[slot]
-		res, err := resultAt(results, i)
+		res, err := request.ResultAt(results, i)
 		if err != nil {
 			b.failCreate(rc, out, err)
 			continue
@@ -97,7 +98,7 @@ func handleCreateTopics(b *Broker, ctx context.Context, rc *RequestContext, r km
 		}
 		if !req.ValidateOnly {
 			rc.Quota.Spend(quota.MutationRate, float64(res.Partitions))
-			warned.of(b.log, out.Topic, nil, ask[i].Configs)
+			warned.of(b.env.Logger, out.Topic, nil, ask[i].Configs)
 		}
 		index = max(index, res.Index)
 		created = append(created, out.Topic)
@@ -124,8 +125,8 @@ func describeCreated(out *kmsg.CreateTopicsResponseTopic, res controller.TopicRe
 }
 
 // failCreate fills in the answer for a topic that was not created.
-func (b *Broker) failCreate(rc *RequestContext, out *kmsg.CreateTopicsResponseTopic, err error) {
-	out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+func (b *Broker) failCreate(rc *request.Context, out *kmsg.CreateTopicsResponseTopic, err error) {
+	out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 	out.NumPartitions, out.ReplicationFactor, out.Configs = -1, -1, []kmsg.CreateTopicsResponseTopicConfig{}
 }
 
@@ -134,11 +135,11 @@ func (b *Broker) failCreate(rc *RequestContext, out *kmsg.CreateTopicsResponseTo
 func newTopic(t *kmsg.CreateTopicsRequestTopic) (controller.NewTopic, error) {
 	nt := controller.NewTopic{Name: t.Topic, Partitions: t.NumPartitions, ReplicationFactor: t.ReplicationFactor}
 	if t.Topic == metadata.MetadataTopic {
-		return nt, coded(kerr.InvalidRequest, fmt.Sprintf("Creation of internal topic %s is prohibited.", t.Topic))
+		return nt, request.Coded(kerr.InvalidRequest, fmt.Sprintf("Creation of internal topic %s is prohibited.", t.Topic))
 	}
 	if len(t.ReplicaAssignment) > 0 {
 		if t.NumPartitions != -1 || t.ReplicationFactor != -1 {
-			return nt, coded(kerr.InvalidRequest, "A manual partition assignment was given, so the number of partitions and the replication factor must be -1.")
+			return nt, request.Coded(kerr.InvalidRequest, "A manual partition assignment was given, so the number of partitions and the replication factor must be -1.")
 		}
 		var err error
 		if nt.Assignments, err = createAssignments(t.ReplicaAssignment); err != nil {
@@ -146,17 +147,17 @@ func newTopic(t *kmsg.CreateTopicsRequestTopic) (controller.NewTopic, error) {
 		}
 	} else {
 		if t.NumPartitions == 0 || t.NumPartitions < -1 {
-			return nt, coded(kerr.InvalidPartitions, "Number of partitions was set to an invalid non-positive value.")
+			return nt, request.Coded(kerr.InvalidPartitions, "Number of partitions was set to an invalid non-positive value.")
 		}
 		if t.ReplicationFactor == 0 || t.ReplicationFactor < -1 {
-			return nt, coded(kerr.InvalidReplicationFactor, "Replication factor must be larger than 0, or -1 to use the default value.")
+			return nt, request.Coded(kerr.InvalidReplicationFactor, "Replication factor must be larger than 0, or -1 to use the default value.")
 		}
 	}
 	nt.Configs = make(map[string]string, len(t.Configs))
 	metadata.KeepCompacted(t.Topic, nt.Configs)
 	for _, c := range t.Configs {
 		if c.Value == nil {
-			return nt, coded(kerr.InvalidConfig, "Null value not supported for topic configs: "+c.Name)
+			return nt, request.Coded(kerr.InvalidConfig, "Null value not supported for topic configs: "+c.Name)
 		}
 		nt.Configs[c.Name] = *c.Value
 	}
@@ -169,13 +170,13 @@ func createAssignments(in []kmsg.CreateTopicsRequestTopicReplicaAssignment) ([][
 	out := make([][]int32, len(in))
 	for _, a := range in {
 		if a.Partition < 0 || int(a.Partition) >= len(in) {
-			return nil, coded(kerr.InvalidReplicaAssignment, "Partitions should be a consecutive 0-based integer sequence.")
+			return nil, request.Coded(kerr.InvalidReplicaAssignment, "Partitions should be a consecutive 0-based integer sequence.")
 		}
 		if out[a.Partition] != nil {
-			return nil, coded(kerr.InvalidReplicaAssignment, fmt.Sprintf("Found multiple assignments for partition %d.", a.Partition))
+			return nil, request.Coded(kerr.InvalidReplicaAssignment, fmt.Sprintf("Found multiple assignments for partition %d.", a.Partition))
 		}
 		if len(a.Replicas) == 0 {
-			return nil, coded(kerr.InvalidReplicaAssignment, fmt.Sprintf("The manual partition assignment includes an empty replica list for partition %d.", a.Partition))
+			return nil, request.Coded(kerr.InvalidReplicaAssignment, fmt.Sprintf("The manual partition assignment includes an empty replica list for partition %d.", a.Partition))
 		}
 		out[a.Partition] = a.Replicas
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -34,7 +35,7 @@ func init() {
 	})
 }
 
-func handleDeleteTopics(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleDeleteTopics(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.DeleteTopicsRequest)
 	resp := req.ResponseKind().(*kmsg.DeleteTopicsResponse)
 	ctx, cancel := b.adminContext(ctx, req.TimeoutMillis)
@@ -75,13 +76,13 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *RequestContext, r km
 			}
 		}
 		if err == nil && metadata.IsInternal(name) {
-			err = coded(kerr.InvalidTopicException, "The topic is internal and can't be deleted: it has the state of consumer groups or transactions.")
+			err = request.Coded(kerr.InvalidTopicException, "The topic is internal and can't be deleted: it has the state of consumer groups or transactions.")
 		}
 		if err == nil {
 			err = exceeded
 		}
 		if err != nil {
-			out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 		} else {
 			key := controller.TopicKey{ID: t.TopicID}
 			if t.Topic != nil {
@@ -95,14 +96,14 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *RequestContext, r km
 		return resp, nil
 	}
 
-	results := b.cfg.Controller.DeleteTopics(ctx, ask)
+	results := b.env.Controller.DeleteTopics(ctx, ask)
 	var index uint64
 	var deleted []string
 	for i, slot := range at {
 		out := &resp.Topics[slot]
-		res, err := resultAt(results, i)
+		res, err := request.ResultAt(results, i)
 		if err != nil {
-			out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 			continue
 		}
 		if t := img.TopicsByID.At(res.ID); t != nil {
@@ -135,18 +136,18 @@ func deletedName(img *metadata.Image, t *kmsg.DeleteTopicsRequestTopic) (name st
 // an id must not reach the controller, because the checks of a deletion need the topic's name. This
 // node's image may be too old for the id, so imageWithIDs reads the latest one then.
 func imageWithIDs(b *Broker, ctx context.Context, topics []kmsg.DeleteTopicsRequestTopic) (img *metadata.Image, unknown error) {
-	img = b.cfg.Cluster.Image()
+	img = b.env.Cluster.Image()
 	lacks := func(t kmsg.DeleteTopicsRequestTopic) bool {
 		return t.Topic == nil && t.TopicID != uuid.Nil && img.TopicsByID.At(t.TopicID) == nil
 	}
 	if slices.ContainsFunc(topics, lacks) {
-		latest, err := b.cfg.Controller.Read(ctx)
+		latest, err := b.env.Controller.Read(ctx)
 		if err != nil {
 			return img, err
 		}
 		img = latest
 	}
-	return img, coded(kerr.UnknownTopicID, "there is no topic with this id")
+	return img, request.Coded(kerr.UnknownTopicID, "there is no topic with this id")
 }
 
 // checkDelete refuses requests that are invalid regardless of which topics exist.
@@ -154,19 +155,19 @@ func checkDelete(t *kmsg.DeleteTopicsRequestTopic, duplicate, disabled bool, ver
 	byID := t.TopicID != [16]byte{}
 	switch {
 	case t.Topic != nil && byID:
-		return coded(kerr.InvalidRequest, "You may not specify both topic name and topic id.")
+		return request.Coded(kerr.InvalidRequest, "You may not specify both topic name and topic id.")
 	case t.Topic == nil && !byID:
-		return coded(kerr.InvalidRequest, "Neither topic name nor id were specified.")
+		return request.Coded(kerr.InvalidRequest, "Neither topic name nor id were specified.")
 	case duplicate && byID:
-		return coded(kerr.InvalidRequest, "Duplicate topic id.")
+		return request.Coded(kerr.InvalidRequest, "Duplicate topic id.")
 	case duplicate:
-		return coded(kerr.InvalidRequest, "Duplicate topic name.")
+		return request.Coded(kerr.InvalidRequest, "Duplicate topic name.")
 	case disabled && version < 3:
-		return coded(kerr.InvalidRequest, "Topic deletion is disabled.")
+		return request.Coded(kerr.InvalidRequest, "Topic deletion is disabled.")
 	case disabled:
-		return coded(kerr.TopicDeletionDisabled, "Topic deletion is disabled.")
+		return request.Coded(kerr.TopicDeletionDisabled, "Topic deletion is disabled.")
 	case t.Topic != nil && *t.Topic == metadata.MetadataTopic:
-		return coded(kerr.UnknownTopicOrPartition, "")
+		return request.Coded(kerr.UnknownTopicOrPartition, "")
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 func deleteRequest(v int16, names ...string) *kmsg.DeleteTopicsRequest {
@@ -135,10 +136,10 @@ func TestDeleteTopicsOnANodeThatIsBehind(t *testing.T) {
 	} {
 		c := newAdminCluster()
 		b := c.broker(t)
-		b.cfg.Cluster = lateNode{c, c.Image()}
+		b.env.Cluster = lateNode{c, c.Image()}
 		c.edit(func(img *metadata.Image) { c.addTopic(img, "a", 1, 1); c.addTopic(img, offsets, 1, 1).Internal = true })
 		req := &kmsg.DeleteTopicsRequest{Version: 6, Topics: []kmsg.DeleteTopicsRequestTopic{test.topic}}
-		rc := &RequestContext{Key: req.Key(), Version: 6, Subject: access.Subject{Who: access.NewCaller(auth.Anonymous, "127.0.0.1"), Policy: test.policy}}
+		rc := &request.Context{Key: req.Key(), Version: 6, Subject: access.Subject{Who: access.NewCaller(auth.Anonymous, "127.0.0.1"), Policy: test.policy}}
 		resp, err := handleDeleteTopics(b, t.Context(), rc, req)
 		if err != nil {
 			t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
@@ -40,13 +41,13 @@ func init() {
 	})
 }
 
-func handleDeleteRecords(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleDeleteRecords(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.DeleteRecordsRequest)
 	dropRepeatedDeletes(req)
 	may, restore := withhold[kmsg.DeleteRecordsRequestTopic, kmsg.DeleteRecordsResponseTopic](b, rc, auth.Delete, &req.Topics,
 		func(t *kmsg.DeleteRecordsRequestTopic) (string, bool) { return t.Topic, true })
 	ctx, cancel := b.adminContext(ctx, req.TimeoutMillis)
-	op := &deleteOp{b: b, rc: rc, may: may, asking: clock.Group{Clock: b.cfg.Clock}, img: b.cfg.Cluster.Image(), resp: req.ResponseKind().(*kmsg.DeleteRecordsResponse)}
+	op := &deleteOp{b: b, rc: rc, may: may, asking: clock.Group{Clock: b.env.Clock}, img: b.env.Cluster.Image(), resp: req.ResponseKind().(*kmsg.DeleteRecordsResponse)}
 	op.results = make(chan deleted, countDeletes(req)) // with a buffer for every result, so that a late one blocks nothing
 	defer func() {
 		cancel()
@@ -76,12 +77,12 @@ func handleDeleteRecords(b *Broker, ctx context.Context, rc *RequestContext, r k
 		op.asking.Go(func() { op.ask(ctx, remote) })
 	}
 	for ; op.pending > 0; op.pending-- {
-		d, err := clock.Recv(b.cfg.Clock, ctx, op.results)
+		d, err := clock.Recv(b.env.Clock, ctx, op.results)
 		if err != nil {
 			return op.resp, nil
 		}
 		po := &op.resp.Topics[d.topic].Partitions[d.partition]
-		po.ErrorCode, _ = b.refusal(rc, d.err)
+		po.ErrorCode, _ = b.env.Refusal(rc, d.err)
 		if d.err == nil {
 			po.LowWatermark = d.low
 		}
@@ -120,7 +121,7 @@ func dropRepeatedDeletes(req *kmsg.DeleteRecordsRequest) {
 // deleteOp is one request in progress.
 type deleteOp struct {
 	b       *Broker
-	rc      *RequestContext
+	rc      *request.Context
 	may     access.Permit
 	img     *metadata.Image
 	resp    *kmsg.DeleteRecordsResponse
@@ -160,7 +161,7 @@ func (op *deleteOp) begin(i, j int, t *kmsg.DeleteRecordsRequestTopic, p *kmsg.D
 	po.Partition, po.LowWatermark = p.Partition, -1
 	part, node, err := op.b.deletable(op.rc, op.img, t, p.Partition, p.Offset)
 	if err != nil && (node < 0 || op.rc.FromPeer) {
-		po.ErrorCode, _ = op.b.refusal(op.rc, err)
+		po.ErrorCode, _ = op.b.env.Refusal(op.rc, err)
 		return
 	}
 	po.ErrorCode = kerr.RequestTimedOut.Code // until there is a result
@@ -201,9 +202,9 @@ func (op *deleteOp) addRemote(node int32, i, j int, topic string, p *kmsg.Delete
 // of the request.
 func (op *deleteOp) ask(ctx context.Context, remote *remoteDelete) {
 	if end, ok := ctx.Deadline(); ok {
-		remote.req.TimeoutMillis = int32(max(end.Sub(op.b.cfg.Clock.Now())/time.Millisecond, 1))
+		remote.req.TimeoutMillis = int32(max(end.Sub(op.b.env.Clock.Now())/time.Millisecond, 1))
 	}
-	answer, err := op.b.askPeer(ctx, op.may, remote.node, remote.req)
+	answer, err := op.b.env.AskPeer(ctx, op.may, remote.node, remote.req)
 	var got []kmsg.DeleteRecordsResponseTopicPartition
 	switch {
 	case err == nil:
@@ -229,25 +230,25 @@ func (op *deleteOp) ask(ctx context.Context, remote *remoteDelete) {
 
 // deletable returns the local leader of a partition whose records may be deleted up to offset. If
 // the error is a NotLeaderError, node is the node to ask, or -1 if there is none.
-func (b *Broker) deletable(rc *RequestContext, img *metadata.Image, rt *kmsg.DeleteRecordsRequestTopic, index int32, offset int64) (part Partition, node int32, err error) {
+func (b *Broker) deletable(rc *request.Context, img *metadata.Image, rt *kmsg.DeleteRecordsRequestTopic, index int32, offset int64) (part request.Partition, node int32, err error) {
 	t, kerror := topicAsked(rc, img, rt.Topic, &rt.UnknownTags)
 	switch {
 	case kerror != nil || t.Name == metadata.MetadataTopic || index < 0 || int(index) >= len(t.Partitions):
 		return nil, -1, kerr.UnknownTopicOrPartition
 	case t.Internal, t.OfRegistry():
-		return nil, -1, coded(kerr.InvalidTopicException, "Cannot delete records of internal topic "+t.Name)
+		return nil, -1, request.Coded(kerr.InvalidTopicException, "Cannot delete records of internal topic "+t.Name)
 	case t.Mirror.ReadOnly():
 		return nil, -1, partition.ErrMirror
 	case offset < -1:
 		return nil, -1, kerr.OffsetOutOfRange
 	}
 	raftGroup := t.Partitions[index].Group
-	if part, ok := b.cfg.Partitions.Replica(raftGroup); ok && part.Status().IsLeader {
+	if part, ok := b.env.Partitions.Replica(raftGroup); ok && part.Status().IsLeader {
 		return part, -1, nil
 	}
-	leader, _ := b.cfg.Cluster.Leader(raftGroup)
+	leader, _ := b.env.Cluster.Leader(raftGroup)
 	err = &multiraft.NotLeaderError{Group: raftGroup, LeaderNode: leader}
-	if leader == b.cfg.Cluster.NodeID() || leader >= 0 && !b.cfg.Cluster.Live(leader) {
+	if leader == b.env.Cluster.NodeID() || leader >= 0 && !b.env.Cluster.Live(leader) {
 		leader = -1
 	}
 	return nil, leader, err

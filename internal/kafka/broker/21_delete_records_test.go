@@ -133,7 +133,7 @@ func TestDeleteRecordsWaitIsBounded(t *testing.T) {
 	reg, clk := prometheus.NewRegistry(), clock.NewSim(time.Unix(1_700_000_000, 0))
 	c.reg = reg
 	b := c.broker(t)
-	b.cfg.Clock = clk
+	b.env.Clock = clk
 	req := kmsg.NewPtrDeleteRecordsRequest()
 	req.TimeoutMillis = 200
 	req.Topics = append(req.Topics, deleteRecords("a", [2]int64{0, 9}, [2]int64{1, 9}, [2]int64{2, 9}))

@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -51,12 +52,12 @@ func newProducerIDs() producerIDs {
 
 func (b *Broker) nextProducerID(ctx context.Context) (int64, error) {
 	p := &b.producerIDs
-	if _, err := clock.Recv(b.cfg.Clock, ctx, p.turn); err != nil {
+	if _, err := clock.Recv(b.env.Clock, ctx, p.turn); err != nil {
 		return -1, err
 	}
 	defer func() { p.turn <- struct{}{} }()
 	if p.next == p.end {
-		first, err := b.cfg.Controller.AllocateProducerIDs(ctx, producerIDBlock)
+		first, err := b.env.Controller.AllocateProducerIDs(ctx, producerIDBlock)
 		if err != nil {
 			return -1, fmt.Errorf("allocating producer ids: %w", err)
 		}
@@ -67,7 +68,7 @@ func (b *Broker) nextProducerID(ctx context.Context) (int64, error) {
 	return id, nil
 }
 
-func handleInitProducerID(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleInitProducerID(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.InitProducerIDRequest)
 	resp := kmsg.NewPtrInitProducerIDResponse()
 	resp.ProducerID, resp.ProducerEpoch = -1, -1
@@ -78,29 +79,29 @@ func handleInitProducerID(b *Broker, ctx context.Context, rc *RequestContext, r 
 		}
 		if err != nil {
 			b.refusedTransactionalID(rc, *req.TransactionalID, err)
-			resp.ErrorCode, _ = b.refusal(rc, fencedSince(rc, 4, err))
+			resp.ErrorCode, _ = b.env.Refusal(rc, fencedSince(rc, 4, err))
 			return resp, nil
 		}
 		resp.ProducerID, resp.ProducerEpoch = next.id, next.epoch
 		return resp, nil
 	}
 	if !b.guard.MayProduceIdempotently(rc.Subject) {
-		resp.ErrorCode, _ = b.refusal(rc, kerr.ClusterAuthorizationFailed)
+		resp.ErrorCode, _ = b.env.Refusal(rc, kerr.ClusterAuthorizationFailed)
 		return resp, nil
 	}
 	if (req.ProducerID < 0) != (req.ProducerEpoch < 0) {
-		b.metrics.refusal(rc.Key, kerr.InvalidRequest) // one is not allowed without the other
+		b.env.CountRefusal(rc.Key, kerr.InvalidRequest) // one is not allowed without the other
 		resp.ErrorCode = kerr.InvalidRequest.Code
 		return resp, nil
 	}
-	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.env.RequestTimeout)
 	defer cancel()
 	id, err := b.nextProducerID(ctx)
 	if err != nil {
-		b.log.Warn("no producer id could be allocated; the client is told to try again", "error", err)
+		b.env.Logger.Warn("no producer id could be allocated; the client is told to try again", "error", err)
 		// Clients retry this code.
 		k := kerr.CoordinatorLoadInProgress
-		b.metrics.refusal(rc.Key, k)
+		b.env.CountRefusal(rc.Key, k)
 		resp.ErrorCode = k.Code
 		return resp, nil
 	}
@@ -111,7 +112,7 @@ func handleInitProducerID(b *Broker, ctx context.Context, rc *RequestContext, r 
 // maxTransactionalID bounds a transactional id in bytes.
 const maxTransactionalID = 4096
 
-func (b *Broker) initTransactionalProducer(ctx context.Context, rc *RequestContext, req *kmsg.InitProducerIDRequest) (answer kmsg.Response, next producerIdentity, err error) {
+func (b *Broker) initTransactionalProducer(ctx context.Context, rc *request.Context, req *kmsg.InitProducerIDRequest) (answer kmsg.Response, next producerIdentity, err error) {
 	id := *req.TransactionalID
 	if id == "" || len(id) > maxTransactionalID || (req.ProducerID < 0) != (req.ProducerEpoch < 0) {
 		return nil, next, kerr.InvalidRequest
@@ -123,15 +124,15 @@ func (b *Broker) initTransactionalProducer(ctx context.Context, rc *RequestConte
 	if answer, err = b.fromTransactionCoordinator(ctx, rc, may, id, req); answer != nil || err != nil {
 		return answer, next, err
 	}
-	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.env.RequestTimeout)
 	defer cancel()
 	fresh, err := b.nextProducerID(ctx)
 	if err != nil {
-		b.log.Warn("no producer id could be allocated; the client is told to try again", "error", err)
+		b.env.Logger.Warn("no producer id could be allocated; the client is told to try again", "error", err)
 		return nil, next, txn.ErrNotAvailable
 	}
 	ask := txn.InitRequest{ID: id, TimeoutMs: req.TransactionTimeoutMillis, ProducerID: req.ProducerID, Epoch: req.ProducerEpoch, NewProducerID: fresh}
-	next, err = wait(b, ctx, b.cfg.RequestTimeout, func(done func(producerIdentity, error)) {
+	next, err = request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func(producerIdentity, error)) {
 		b.cfg.Transactions.Init(ask, func(id int64, epoch int16, err error) { done(producerIdentity{id, epoch}, err) })
 	})
 	return nil, next, err

@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -31,15 +32,15 @@ func init() {
 	})
 }
 
-func handleOffsetForLeaderEpoch(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleOffsetForLeaderEpoch(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.OffsetForLeaderEpochRequest)
-	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.env.RequestTimeout)
 	defer cancel()
 	may, restore := withhold[kmsg.OffsetForLeaderEpochRequestTopic, kmsg.OffsetForLeaderEpochResponseTopic](b, rc, auth.Describe, &req.Topics,
 		func(t *kmsg.OffsetForLeaderEpochRequestTopic) (string, bool) { return t.Topic, true })
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
 	resp.Topics = make([]kmsg.OffsetForLeaderEpochResponseTopic, len(req.Topics))
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	var work []func()
 	for i := range req.Topics {
 		rt, ot := &req.Topics[i], &resp.Topics[i]
@@ -51,13 +52,13 @@ func handleOffsetForLeaderEpoch(b *Broker, ctx context.Context, rc *RequestConte
 			op.Partition, op.LeaderEpoch, op.EndOffset = rp.Partition, -1, -1
 			work = append(work, func() {
 				if k := b.epochEnd(ctx, rc, may, img, rt, rp, op); k != nil {
-					b.metrics.refusal(rc.Key, k)
+					b.env.CountRefusal(rc.Key, k)
 					op.ErrorCode, op.LeaderEpoch, op.EndOffset = k.Code, -1, -1
 				}
 			})
 		}
 	}
-	inParallel(b.cfg.Clock, work, parallelLookups)
+	request.InParallel(b.env.Clock, work, request.ParallelLookups)
 	restore(&resp.Topics, func(t *kmsg.OffsetForLeaderEpochRequestTopic) kmsg.OffsetForLeaderEpochResponseTopic {
 		out := kmsg.OffsetForLeaderEpochResponseTopic{Topic: t.Topic}
 		for i := range t.Partitions {
@@ -70,18 +71,18 @@ func handleOffsetForLeaderEpoch(b *Broker, ctx context.Context, rc *RequestConte
 	return resp, nil
 }
 
-func (b *Broker) epochEnd(ctx context.Context, rc *RequestContext, may access.Permit, img *metadata.Image, rt *kmsg.OffsetForLeaderEpochRequestTopic, rp *kmsg.OffsetForLeaderEpochRequestTopicPartition, op *kmsg.OffsetForLeaderEpochResponseTopicPartition) *kerr.Error {
+func (b *Broker) epochEnd(ctx context.Context, rc *request.Context, may access.Permit, img *metadata.Image, rt *kmsg.OffsetForLeaderEpochRequestTopic, rp *kmsg.OffsetForLeaderEpochRequestTopicPartition, op *kmsg.OffsetForLeaderEpochResponseTopicPartition) *kerr.Error {
 	at, kerror := b.place(rc, img, rt.Topic, &rt.UnknownTags, rp.Partition)
 	if kerror != nil {
 		return kerror
 	}
 	if at.local != nil {
 		epoch, end, err := at.local.EpochEnd(ctx, rp.CurrentLeaderEpoch, rp.LeaderEpoch)
-		if err == nil && mayReachDeleted(rc) { // The client would take a lower end for a truncation.
+		if err == nil && rc.MayReachDeleted() { // The client would take a lower end for a truncation.
 			err = at.local.Confirm(ctx)
 		}
 		if err != nil {
-			return fetchError(err)
+			return request.FetchError(err)
 		}
 		op.LeaderEpoch, op.EndOffset = epoch, end
 		return nil
@@ -98,7 +99,7 @@ func (b *Broker) epochEnd(ctx context.Context, rc *RequestContext, may access.Pe
 		return parts
 	})
 	if err != nil {
-		return errorOf(err)
+		return request.ErrorOf(err)
 	}
 	op.LeaderEpoch, op.EndOffset = got.LeaderEpoch, got.EndOffset
 	return kerr.TypedErrorForCode(got.ErrorCode)

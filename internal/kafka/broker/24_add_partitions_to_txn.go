@@ -9,6 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -31,12 +32,12 @@ func init() {
 	})
 }
 
-func handleAddPartitionsToTxn(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleAddPartitionsToTxn(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.AddPartitionsToTxnRequest)
 	resp := kmsg.NewPtrAddPartitionsToTxnResponse()
 	if rc.Version >= 4 {
 		if err := b.mayCluster(rc, auth.ClusterAction); err != nil {
-			resp.ErrorCode, _ = b.refusal(rc, err)
+			resp.ErrorCode, _ = b.env.Refusal(rc, err)
 			return resp, nil
 		}
 		for i := range req.Transactions {
@@ -61,9 +62,9 @@ func handleAddPartitionsToTxn(b *Broker, ctx context.Context, rc *RequestContext
 // addPartitions adds partitions to one transaction, or verifies that it has them. whole is the
 // client's request, which is forwarded if the coordinator is on another node. It is nil for
 // requests of brokers (v4 and later), which ask the coordinator directly.
-func (b *Broker) addPartitions(ctx context.Context, rc *RequestContext, t *kmsg.AddPartitionsToTxnRequestTransaction, whole *kmsg.AddPartitionsToTxnRequest) kmsg.AddPartitionsToTxnResponseTransaction {
+func (b *Broker) addPartitions(ctx context.Context, rc *request.Context, t *kmsg.AddPartitionsToTxnRequestTransaction, whole *kmsg.AddPartitionsToTxnRequest) kmsg.AddPartitionsToTxnResponseTransaction {
 	out := kmsg.AddPartitionsToTxnResponseTransaction{TransactionalID: t.TransactionalID}
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	ask := txn.JoinRequest{ID: t.TransactionalID, ProducerID: t.ProducerID, Epoch: t.ProducerEpoch, Verify: t.VerifyOnly}
 	refused := false
 	for _, rt := range t.Topics {
@@ -72,13 +73,13 @@ func (b *Broker) addPartitions(ctx context.Context, rc *RequestContext, t *kmsg.
 		for _, index := range rt.Partitions {
 			p, k := kmsg.AddPartitionsToTxnResponseTransactionTopicPartition{Partition: index}, kerror
 			if k == nil {
-				_, k = findPartition(t, index)
+				_, k = request.FindPartition(t, index)
 			}
 			if k != nil {
-				p.ErrorCode, _ = b.refusal(rc, k)
+				p.ErrorCode, _ = b.env.Refusal(rc, k)
 				refused = true
 				if k == kerr.UnknownTopicOrPartition {
-					b.missingForTransaction(rc, out.TransactionalID, rt.Topic, index)
+					b.env.MissingForTransaction(rc, out.TransactionalID, rt.Topic, index)
 				}
 			} else {
 				ask.Partitions = append(ask.Partitions, txn.Partition{Topic: t.Name, ID: t.ID, Index: index})
@@ -107,13 +108,13 @@ func (b *Broker) addPartitions(ctx context.Context, rc *RequestContext, t *kmsg.
 			return joinedAt(out, answer.(*kmsg.AddPartitionsToTxnResponse))
 		}
 		if err == nil {
-			_, err = wait(b, ctx, b.cfg.RequestTimeout, func(done func(int64, error)) { b.cfg.Transactions.Join(ask, done) })
+			_, err = request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func(int64, error)) { b.cfg.Transactions.Join(ask, done) })
 		}
 	}
 	if err == nil {
 		return out
 	}
-	code, _ := b.refusal(rc, fencedSince(rc, 2, err))
+	code, _ := b.env.Refusal(rc, fencedSince(rc, 2, err))
 	for i := range out.Topics {
 		for j := range out.Topics[i].Partitions {
 			if p := &out.Topics[i].Partitions[j]; !refused || p.ErrorCode == 0 {
@@ -140,11 +141,11 @@ func joinedAt(out kmsg.AddPartitionsToTxnResponseTransaction, answer *kmsg.AddPa
 
 // mayJoin returns a topic, or the error if its partitions can't join a transaction.
 // Partitions of internal topics are added by coordinators only, not by clients (versions below 4).
-func (b *Broker) mayJoin(rc *RequestContext, img *metadata.Image, topic string) (*metadata.Topic, *kerr.Error) {
+func (b *Broker) mayJoin(rc *request.Context, img *metadata.Image, topic string) (*metadata.Topic, *kerr.Error) {
 	if !b.guard.May(rc.Subject, auth.Write, auth.Topic, topic) || rc.Version < 4 && metadata.IsInternal(topic) {
 		return nil, kerr.TopicAuthorizationFailed
 	}
-	t, k := findTopic(img, false, topic, [16]byte{})
+	t, k := request.FindTopic(img, false, topic, [16]byte{})
 	if k == nil && t.Mirror.ReadOnly() && t.Mirror.Stage == metadata.Copying { // Later the batches wait.
 		k = kerr.PolicyViolation
 	}

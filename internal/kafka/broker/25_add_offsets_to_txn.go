@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -31,18 +32,18 @@ func init() {
 	})
 }
 
-func handleAddOffsetsToTxn(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleAddOffsetsToTxn(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.AddOffsetsToTxnRequest)
 	resp := kmsg.NewPtrAddOffsetsToTxnResponse()
 	answer, err := b.addOffsets(ctx, rc, req)
 	if answer != nil {
 		return answer, nil
 	}
-	resp.ErrorCode, _ = b.refusal(rc, fencedSince(rc, 2, err))
+	resp.ErrorCode, _ = b.env.Refusal(rc, fencedSince(rc, 2, err))
 	return resp, nil
 }
 
-func (b *Broker) addOffsets(ctx context.Context, rc *RequestContext, req *kmsg.AddOffsetsToTxnRequest) (kmsg.Response, error) {
+func (b *Broker) addOffsets(ctx context.Context, rc *request.Context, req *kmsg.AddOffsetsToTxnRequest) (kmsg.Response, error) {
 	may := b.guard.Permit(rc.Subject, auth.Write, auth.TransactionalID, req.TransactionalID)
 	switch {
 	case !may.Given():
@@ -55,12 +56,12 @@ func (b *Broker) addOffsets(ctx context.Context, rc *RequestContext, req *kmsg.A
 	if answer, err := b.fromTransactionCoordinator(ctx, rc, may, req.TransactionalID, req); answer != nil || err != nil {
 		return answer, err
 	}
-	waiting, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.AutoCreateWait)
+	waiting, cancel := clock.WithTimeout(ctx, b.env.Clock, b.cfg.AutoCreateWait)
 	defer cancel()
 	if err := b.ensureOffsetsTopic(waiting); err != nil {
 		return nil, err
 	}
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	p := b.offsetsPartition(img, req.Group)
 	if p == nil {
 		return nil, txn.ErrNotAvailable
@@ -69,6 +70,6 @@ func (b *Broker) addOffsets(ctx context.Context, rc *RequestContext, req *kmsg.A
 		ID: req.TransactionalID, ProducerID: req.ProducerID, Epoch: req.ProducerEpoch,
 		Partitions: []txn.Partition{{Topic: group.Topic, ID: img.Topics.At(group.Topic).ID, Index: p.Index}},
 	}
-	_, err := wait(b, ctx, b.cfg.RequestTimeout, func(done func(int64, error)) { b.cfg.Transactions.Join(ask, done) })
+	_, err := request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func(int64, error)) { b.cfg.Transactions.Join(ask, done) })
 	return nil, err
 }

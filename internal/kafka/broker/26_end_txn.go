@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -31,7 +32,7 @@ func init() {
 	})
 }
 
-func handleEndTxn(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleEndTxn(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.EndTxnRequest)
 	resp := kmsg.NewPtrEndTxnResponse()
 	var answer kmsg.Response
@@ -53,7 +54,7 @@ func handleEndTxn(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Req
 		next, err = b.endTransaction(ctx, rc, req)
 	}
 	if err != nil {
-		resp.ErrorCode, _ = b.refusal(rc, fencedSince(rc, 2, err))
+		resp.ErrorCode, _ = b.env.Refusal(rc, fencedSince(rc, 2, err))
 		resp.ProducerID, resp.ProducerEpoch = -1, -1
 		return resp, nil
 	}
@@ -67,12 +68,12 @@ type producerIdentity struct {
 	epoch int16
 }
 
-func (b *Broker) endTransaction(ctx context.Context, rc *RequestContext, req *kmsg.EndTxnRequest) (producerIdentity, error) {
+func (b *Broker) endTransaction(ctx context.Context, rc *request.Context, req *kmsg.EndTxnRequest) (producerIdentity, error) {
 	ask := txn.EndRequest{
 		ID: req.TransactionalID, ProducerID: req.ProducerID, Epoch: req.ProducerEpoch, Commit: req.Commit, Raises: rc.Version >= 5, NewProducerID: -1,
 	}
 	end := func() (producerIdentity, error) {
-		return wait(b, ctx, b.cfg.RequestTimeout, func(done func(producerIdentity, error)) {
+		return request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func(producerIdentity, error)) {
 			b.cfg.Transactions.End(ask, func(id int64, epoch int16, err error) { done(producerIdentity{id, epoch}, err) })
 		})
 	}

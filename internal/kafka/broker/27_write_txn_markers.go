@@ -9,6 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 	"github.com/chronik-go/chronik/internal/partition"
 )
@@ -30,17 +31,17 @@ func init() {
 	})
 }
 
-func handleWriteTxnMarkers(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleWriteTxnMarkers(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.WriteTxnMarkersRequest)
 	resp := kmsg.NewPtrWriteTxnMarkersResponse()
 	var refused error
 	if !b.guard.Sees(rc.Subject, auth.ClusterAction, auth.Cluster, auth.ClusterName) {
 		refused = b.mayCluster(rc, auth.Alter)
 	}
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	type outcome struct {
 		code *int16
-		end  future[struct{}]
+		end  request.Future[struct{}]
 	}
 	var waiting []*outcome
 	for i := range req.Markers {
@@ -53,9 +54,9 @@ func handleWriteTxnMarkers(b *Broker, ctx context.Context, rc *RequestContext, r
 				p := &ot.Partitions[j]
 				o := &outcome{code: &p.ErrorCode}
 				if p.Partition = index; refused != nil {
-					o.end.set(struct{}{}, refused)
+					o.end.Set(struct{}{}, refused)
 				} else {
-					b.endByHand(rc, img, t.Topic, index, e, func(err error) { o.end.set(struct{}{}, err) })
+					b.endByHand(rc, img, t.Topic, index, e, func(err error) { o.end.Set(struct{}{}, err) })
 				}
 				waiting = append(waiting, o)
 			}
@@ -64,26 +65,26 @@ func handleWriteTxnMarkers(b *Broker, ctx context.Context, rc *RequestContext, r
 		resp.Markers = append(resp.Markers, om)
 	}
 	for _, o := range waiting {
-		_, err := o.end.await(b, ctx, b.cfg.RequestTimeout)
-		*o.code, _ = b.refusal(rc, err)
+		_, err := o.end.Await(b.env, ctx, b.env.RequestTimeout)
+		*o.code, _ = b.env.Refusal(rc, err)
 	}
 	return resp, nil
 }
 
 // endByHand ends a transaction in a partition that this node leads or, in one-address mode, that
 // another one leads.
-func (b *Broker) endByHand(rc *RequestContext, img *metadata.Image, topic string, index int32, e partition.Ending, done func(error)) {
-	t, k := findTopic(img, false, topic, [16]byte{})
+func (b *Broker) endByHand(rc *request.Context, img *metadata.Image, topic string, index int32, e partition.Ending, done func(error)) {
+	t, k := request.FindTopic(img, false, topic, [16]byte{})
 	var p *metadata.Partition
 	if k == nil {
-		p, k = findPartition(t, index)
+		p, k = request.FindPartition(t, index)
 	}
 	if k != nil {
 		done(k)
 		return
 	}
-	switch node, _ := b.cfg.Cluster.Leader(p.Group); {
-	case node == b.cfg.Cluster.NodeID():
+	switch node, _ := b.env.Cluster.Leader(p.Group); {
+	case node == b.env.Cluster.NodeID():
 		b.endHere(p.Group, e, done)
 	case node >= 0 && rc.Mode.OneAddress:
 		b.sendEnding(node, ending{proxy.Ending{RaftGroup: p.Group, Ending: e}, done})

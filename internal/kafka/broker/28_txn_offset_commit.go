@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -33,7 +34,7 @@ func init() {
 	})
 }
 
-func handleTxnOffsetCommit(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleTxnOffsetCommit(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.TxnOffsetCommitRequest)
 	refused := kerr.TransactionalIDAuthorizationFailed
 	may := b.guard.Permit(rc.Subject, auth.Write, auth.TransactionalID, req.TransactionalID)
@@ -41,14 +42,14 @@ func handleTxnOffsetCommit(b *Broker, ctx context.Context, rc *RequestContext, r
 		may, refused = b.guard.Permit(rc.Subject, auth.Read, auth.Group, req.Group), kerr.GroupAuthorizationFailed
 	}
 	if !may.Given() {
-		b.metrics.refusal(rc.Key, refused)
+		b.env.CountRefusal(rc.Key, refused)
 		resp := kmsg.NewPtrTxnOffsetCommitResponse()
 		for i := range req.Topics {
 			resp.Topics = append(resp.Topics, refusedTxnCommit(&req.Topics[i], refused))
 		}
 		return resp, nil
 	}
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	_, restore := withhold[kmsg.TxnOffsetCommitRequestTopic, kmsg.TxnOffsetCommitResponseTopic](b, rc, auth.Read, &req.Topics,
 		func(t *kmsg.TxnOffsetCommitRequestTopic) (string, bool) {
 			return nameOf(img, rc.Version >= 6, t.Topic, t.TopicID)
@@ -68,13 +69,13 @@ func refusedTxnCommit(t *kmsg.TxnOffsetCommitRequestTopic, k *kerr.Error) kmsg.T
 	return out
 }
 
-func (b *Broker) commitInTransaction(ctx context.Context, rc *RequestContext, may access.Permit, img *metadata.Image, req *kmsg.TxnOffsetCommitRequest) *kmsg.TxnOffsetCommitResponse {
-	answer, err := b.fromCoordinator(ctx, rc, may, req.Group, b.cfg.RequestTimeout, req)
+func (b *Broker) commitInTransaction(ctx context.Context, rc *request.Context, may access.Permit, img *metadata.Image, req *kmsg.TxnOffsetCommitRequest) *kmsg.TxnOffsetCommitResponse {
+	answer, err := b.fromCoordinator(ctx, rc, may, req.Group, b.env.RequestTimeout, req)
 	if answer != nil {
 		return answer.(*kmsg.TxnOffsetCommitResponse)
 	}
 	if err == nil {
-		img, err = b.presentImage(ctx)
+		img, err = b.env.PresentImage(ctx)
 	}
 	commit := group.TxnCommitRequest{
 		Group: req.Group, Generation: -1, TransactionalID: req.TransactionalID, ProducerID: req.ProducerID, Epoch: req.ProducerEpoch, Version: rc.Version,
@@ -89,7 +90,7 @@ func (b *Broker) commitInTransaction(ctx context.Context, rc *RequestContext, ma
 		rt, ot := &req.Topics[i], &resp.Topics[i]
 		ot.Topic, ot.TopicID = rt.Topic, rt.TopicID
 		ot.Partitions = make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(rt.Partitions))
-		t, kerror := findTopic(img, rc.Version >= 6, rt.Topic, rt.TopicID)
+		t, kerror := request.FindTopic(img, rc.Version >= 6, rt.Topic, rt.TopicID)
 		for j := range rt.Partitions {
 			rp, op := &rt.Partitions[j], &ot.Partitions[j]
 			op.Partition = rp.Partition

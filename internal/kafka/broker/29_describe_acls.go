@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -30,7 +31,7 @@ func init() {
 // aclBytes is the memory of an ACL in an answer, decoded and encoded, without its names.
 const aclBytes = 100
 
-func handleDescribeACLs(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleDescribeACLs(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.DescribeACLsRequest)
 	if !knownACL(int8(req.ResourceType), int8(req.ResourcePatternType), int8(req.Operation), int8(req.PermissionType)) {
 		return nil, errUnknownACL
@@ -38,16 +39,16 @@ func handleDescribeACLs(b *Broker, ctx context.Context, rc *RequestContext, r km
 	resp := req.ResponseKind().(*kmsg.DescribeACLsResponse)
 	var err error
 	if rc.Policy == nil {
-		err = coded(kerr.SecurityDisabled, "No Authorizer is configured on the broker")
+		err = request.Coded(kerr.SecurityDisabled, "No Authorizer is configured on the broker")
 	} else {
 		err = b.mayCluster(rc, auth.Describe)
 	}
 	if err != nil {
-		resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
+		resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 		return resp, nil
 	}
 	resp.ErrorMessage = kmsg.StringPtr("") // not null, as Kafka's
-	acls, filter := b.cfg.Cluster.Image().ACLs, auth.Filter{
+	acls, filter := b.env.Cluster.Image().ACLs, auth.Filter{
 		Type: auth.ResourceType(req.ResourceType), Name: req.ResourceName, Pattern: auth.Pattern(req.ResourcePatternType),
 		Principal: req.Principal, Host: req.Host, Operation: auth.Operation(req.Operation), Permission: auth.Permission(req.PermissionType),
 	}
@@ -55,7 +56,7 @@ func handleDescribeACLs(b *Broker, ctx context.Context, rc *RequestContext, r km
 	for a := range acls.Unsorted(filter) {
 		size += aclBytes + int64(len(a.Principal)+len(a.Resource.Name))
 	}
-	if err := b.reserveAnswer(ctx, rc, size); err != nil {
+	if err := b.env.ReserveAnswer(ctx, rc, size); err != nil {
 		return nil, err
 	}
 	resp.Resources = []kmsg.DescribeACLsResponseResource{}

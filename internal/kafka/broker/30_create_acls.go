@@ -8,6 +8,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -28,7 +29,7 @@ func init() {
 	})
 }
 
-func handleCreateACLs(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleCreateACLs(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.CreateACLsRequest)
 	resp := req.ResponseKind().(*kmsg.CreateACLsResponse)
 	resp.Results = make([]kmsg.CreateACLsResponseResult, len(req.Creations))
@@ -47,11 +48,11 @@ func handleCreateACLs(b *Broker, ctx context.Context, rc *RequestContext, r kmsg
 		err := denied
 		if err == nil {
 			if bad := a.Check(); bad != nil {
-				err = coded(kerr.InvalidRequest, bad.Error())
+				err = request.Coded(kerr.InvalidRequest, bad.Error())
 			}
 		}
 		if err != nil {
-			resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage = b.refusal(rc, err)
+			resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage = b.env.Refusal(rc, err)
 			continue
 		}
 		ask, at = append(ask, a), append(at, i)
@@ -59,12 +60,12 @@ func handleCreateACLs(b *Broker, ctx context.Context, rc *RequestContext, r kmsg
 	if len(ask) == 0 {
 		return resp, nil
 	}
-	results := b.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult { return b.cfg.Controller.CreateACLs(ctx, ask) })
+	results := b.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult { return b.env.Controller.CreateACLs(ctx, ask) })
 	log := changeLog{b: b, rc: rc}
 	defer log.end()
 	for i, slot := range at {
 		out := &resp.Results[slot]
-		if out.ErrorCode, out.ErrorMessage = b.refusal(rc, results[i].Err); results[i].Err == nil {
+		if out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, results[i].Err); results[i].Err == nil {
 			log.Info("ACL created", "acl", ask[i])
 		}
 	}

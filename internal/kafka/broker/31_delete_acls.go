@@ -7,6 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -28,7 +29,7 @@ func init() {
 	})
 }
 
-func handleDeleteACLs(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleDeleteACLs(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.DeleteACLsRequest)
 	resp := req.ResponseKind().(*kmsg.DeleteACLsResponse)
 	resp.Results = make([]kmsg.DeleteACLsResponseResult, len(req.Filters))
@@ -39,7 +40,7 @@ func handleDeleteACLs(b *Broker, ctx context.Context, rc *RequestContext, r kmsg
 		if !knownACL(int8(f.ResourceType), int8(f.ResourcePatternType), int8(f.Operation), int8(f.PermissionType)) {
 			return nil, errUnknownACL
 		}
-		resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage = b.refusal(rc, denied)
+		resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage = b.env.Refusal(rc, denied)
 		ask = append(ask, auth.Filter{
 			Type: auth.ResourceType(f.ResourceType), Name: f.ResourceName, Pattern: auth.Pattern(f.ResourcePatternType),
 			Principal: f.Principal, Host: f.Host, Operation: auth.Operation(f.Operation), Permission: auth.Permission(f.PermissionType),
@@ -48,12 +49,12 @@ func handleDeleteACLs(b *Broker, ctx context.Context, rc *RequestContext, r kmsg
 	if denied != nil || len(ask) == 0 {
 		return resp, nil
 	}
-	results := b.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult { return b.cfg.Controller.DeleteACLs(ctx, ask) })
+	results := b.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult { return b.env.Controller.DeleteACLs(ctx, ask) })
 	log := changeLog{b: b, rc: rc}
 	defer log.end()
 	for i := range resp.Results {
 		out := &resp.Results[i]
-		out.ErrorCode, out.ErrorMessage = b.refusal(rc, results[i].Err)
+		out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, results[i].Err)
 		out.MatchingACLs = []kmsg.DeleteACLsResponseResultMatchingACL{}
 		for _, a := range results[i].Deleted {
 			log.Info("ACL deleted", "acl", a)

@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -42,17 +43,17 @@ const (
 	describedBrokerBytes = 256 << 10
 )
 
-func handleDescribeConfigs(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleDescribeConfigs(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.DescribeConfigsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	size := int64(0)
 	for i := range req.Resources {
 		if size += describedBytes; req.Resources[i].ResourceType == kmsg.ConfigResourceTypeBroker {
 			size += describedBrokerBytes
 		}
 	}
-	if err := b.reserve(ctx, rc, min(size, int64(b.cfg.MaxAnswerBytes))); err != nil {
+	if err := b.env.Reserve(ctx, rc, min(size, int64(b.env.MaxAnswerBytes))); err != nil {
 		return nil, err
 	}
 	size = 0
@@ -73,7 +74,7 @@ func handleDescribeConfigs(b *Broker, ctx context.Context, rc *RequestContext, r
 		case answer != nil:
 			out = *answer
 		case err != nil:
-			out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 		default:
 			out.ErrorMessage = kmsg.StringPtr("") // not null, as Kafka's
 		}
@@ -83,7 +84,7 @@ func handleDescribeConfigs(b *Broker, ctx context.Context, rc *RequestContext, r
 		for j := range out.Configs {
 			size += configBytes(&out.Configs[j])
 		}
-		if err := b.checkAnswerSize(rc, size); err != nil {
+		if err := b.env.CheckAnswerSize(rc, size); err != nil {
 			return nil, err
 		}
 		resp.Resources = append(resp.Resources, out)
@@ -93,14 +94,14 @@ func handleDescribeConfigs(b *Broker, ctx context.Context, rc *RequestContext, r
 
 // configsOfFront asks frontNode for the configs of the broker that clients in one-address mode see.
 // It returns nil if this node must answer.
-func (b *Broker) configsOfFront(ctx context.Context, rc *RequestContext, req *kmsg.DescribeConfigsRequest, in *kmsg.DescribeConfigsRequestResource) (*kmsg.DescribeConfigsResponseResource, error) {
+func (b *Broker) configsOfFront(ctx context.Context, rc *request.Context, req *kmsg.DescribeConfigsRequest, in *kmsg.DescribeConfigsRequestResource) (*kmsg.DescribeConfigsResponseResource, error) {
 	may, err := b.permitCluster(rc, auth.DescribeConfigs)
 	if err != nil {
 		return nil, err
 	}
 	one := *req
 	one.Resources = []kmsg.DescribeConfigsRequestResource{*in}
-	one.Resources[0].ResourceName = b.nodeNamed(rc, b.cfg.Cluster.Image(), in.ResourceName)
+	one.Resources[0].ResourceName = b.nodeNamed(rc, b.env.Cluster.Image(), in.ResourceName)
 	answer, err := b.fromFront(ctx, rc, may, &one)
 	if answer == nil {
 		return nil, err
@@ -131,7 +132,7 @@ func configBytes(c *kmsg.DescribeConfigsResponseResourceConfig) int64 {
 }
 
 // describeConfigs returns the configs of a resource.
-func (b *Broker) describeConfigs(rc *RequestContext, img *metadata.Image, in *kmsg.DescribeConfigsRequestResource) ([]config.Entry, error) {
+func (b *Broker) describeConfigs(rc *request.Context, img *metadata.Image, in *kmsg.DescribeConfigsRequestResource) ([]config.Entry, error) {
 	layers := b.configLayers(img)
 	names := in.ConfigNames
 	if len(names) == 0 {
@@ -144,7 +145,7 @@ func (b *Broker) describeConfigs(rc *RequestContext, img *metadata.Image, in *km
 		}
 		t := img.Topics.At(in.ResourceName)
 		if t == nil || in.ResourceName == metadata.MetadataTopic {
-			return nil, coded(kerr.UnknownTopicOrPartition, "")
+			return nil, request.Coded(kerr.UnknownTopicOrPartition, "")
 		}
 		return layers.DescribeTopic(t.Configs, names), nil
 	case kmsg.ConfigResourceTypeBroker:
@@ -153,10 +154,10 @@ func (b *Broker) describeConfigs(rc *RequestContext, img *metadata.Image, in *km
 		}
 		id, err := strconv.ParseInt(in.ResourceName, 10, 32)
 		if err != nil {
-			return nil, coded(kerr.InvalidRequest, fmt.Sprintf("Broker id must be an integer, but it is: %.64q", in.ResourceName))
+			return nil, request.Coded(kerr.InvalidRequest, fmt.Sprintf("Broker id must be an integer, but it is: %.64q", in.ResourceName))
 		}
-		if self := b.cfg.Cluster.NodeID(); int32(id) != self && !(rc.Mode.OneAddress && int32(id) == frontID(img)) {
-			return nil, coded(kerr.InvalidRequest, fmt.Sprintf("Unexpected broker id, expected %d or empty string, but received %d", self, id))
+		if self := b.env.Cluster.NodeID(); int32(id) != self && !(rc.Mode.OneAddress && int32(id) == frontID(img)) {
+			return nil, request.Coded(kerr.InvalidRequest, fmt.Sprintf("Unexpected broker id, expected %d or empty string, but received %d", self, id))
 		}
 		return layers.DescribeBroker(names), nil
 	case kmsg.ConfigResourceTypeGroupConfig:

@@ -9,6 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -30,7 +31,7 @@ func init() {
 	})
 }
 
-func handleAlterConfigs(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleAlterConfigs(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.AlterConfigsRequest)
 	resp := req.ResponseKind().(*kmsg.AlterConfigsResponse)
 	changes := make([]alteration, len(req.Resources))
@@ -51,7 +52,7 @@ func handleAlterConfigs(b *Broker, ctx context.Context, rc *RequestContext, r km
 	for i, err := range b.alterConfigs(ctx, rc, changes, req.ValidateOnly) {
 		out := kmsg.NewAlterConfigsResponseResource()
 		out.ResourceType, out.ResourceName = changes[i].kind, changes[i].name
-		out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+		out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 		resp.Resources = append(resp.Resources, out)
 	}
 	return resp, nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -28,7 +29,7 @@ func init() {
 	})
 }
 
-func handleAlterReplicaLogDirs(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleAlterReplicaLogDirs(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.AlterReplicaLogDirsRequest)
 	resp := req.ResponseKind().(*kmsg.AlterReplicaLogDirsResponse)
 	may, refused := b.permitCluster(rc, auth.Alter)
@@ -38,7 +39,7 @@ func handleAlterReplicaLogDirs(b *Broker, ctx context.Context, rc *RequestContex
 			return answer, nil
 		}
 	}
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	for i := range req.Dirs {
 		for _, t := range req.Dirs[i].Topics {
 			out := kmsg.NewAlterReplicaLogDirsResponseTopic()
@@ -50,7 +51,7 @@ func handleAlterReplicaLogDirs(b *Broker, ctx context.Context, rc *RequestContex
 					err = b.checkLogDir(img.Topics.At(t.Topic), index, req.Dirs[i].Dir)
 				}
 				p.Partition = index
-				p.ErrorCode, _ = b.refusal(rc, err)
+				p.ErrorCode, _ = b.env.Refusal(rc, err)
 				out.Partitions = append(out.Partitions, p)
 			}
 			resp.Topics = append(resp.Topics, out)
@@ -67,11 +68,11 @@ func (b *Broker) checkLogDir(t *metadata.Topic, index int32, dir string) error {
 	if t == nil {
 		return kerr.UnknownTopicOrPartition
 	}
-	p, kerror := findPartition(t, index)
+	p, kerror := request.FindPartition(t, index)
 	if kerror != nil {
 		return kerror
 	}
-	if _, ok := b.cfg.Partitions.Replica(p.Group); !ok {
+	if _, ok := b.env.Partitions.Replica(p.Group); !ok {
 		return kerr.ReplicaNotAvailable
 	}
 	return nil

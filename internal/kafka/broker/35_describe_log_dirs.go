@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -35,9 +36,9 @@ func init() {
 	})
 }
 
-func handleDescribeLogDirs(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleDescribeLogDirs(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	resp := make([]*kmsg.DescribeLogDirsResponse, 1)
-	err := collect(b, ctx, rc, resp, func(_ int, out **kmsg.DescribeLogDirsResponse) (size int64) {
+	err := request.Collect(b.env, ctx, rc, resp, func(_ int, out **kmsg.DescribeLogDirsResponse) (size int64) {
 		*out = b.describeLogDirs(ctx, rc, r.(*kmsg.DescribeLogDirsRequest))
 		for _, dir := range (*out).Dirs {
 			for _, t := range dir.Topics {
@@ -50,18 +51,18 @@ func handleDescribeLogDirs(b *Broker, ctx context.Context, rc *RequestContext, r
 	return resp[0], err
 }
 
-func (b *Broker) describeLogDirs(ctx context.Context, rc *RequestContext, req *kmsg.DescribeLogDirsRequest) *kmsg.DescribeLogDirsResponse {
+func (b *Broker) describeLogDirs(ctx context.Context, rc *request.Context, req *kmsg.DescribeLogDirsRequest) *kmsg.DescribeLogDirsResponse {
 	resp := req.ResponseKind().(*kmsg.DescribeLogDirsResponse)
 	may, err := b.permitCluster(rc, auth.Describe)
-	if err == nil && rc.Mode.name == olderListener {
-		err = coded(kerr.UnsupportedVersion, "a node of an earlier release describes its directory to clients only")
+	if err == nil && rc.Mode.Name == request.OlderListener {
+		err = request.Coded(kerr.UnsupportedVersion, "a node of an earlier release describes its directory to clients only")
 	}
 	var answer kmsg.Response
 	if err == nil {
 		answer, err = b.fromFront(ctx, rc, may, req)
 	}
 	if err != nil {
-		resp.ErrorCode, _ = b.refusal(rc, err)
+		resp.ErrorCode, _ = b.env.Refusal(rc, err)
 		return resp
 	}
 	if answer != nil {
@@ -76,7 +77,7 @@ func (b *Broker) describeLogDirs(ctx context.Context, rc *RequestContext, req *k
 	if total, free, err := b.cfg.DataDir.Space(); err == nil {
 		dir.TotalBytes, dir.UsableBytes = int64(total), int64(free)
 	}
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	if adminapi.Has(&req.UnknownTags, adminapi.TroublesTag) && b.cfg.Trouble != nil {
 		adminapi.Put(&resp.UnknownTags, adminapi.TroublesTag, troubles(b, img))
 	}
@@ -127,7 +128,7 @@ func (b *Broker) addLogDirTopic(dir *kmsg.DescribeLogDirsResponseDir, t *metadat
 		if !asked(p.Index) {
 			continue
 		}
-		local, ok := b.cfg.Partitions.Replica(p.Group)
+		local, ok := b.env.Partitions.Replica(p.Group)
 		if !ok {
 			continue
 		}

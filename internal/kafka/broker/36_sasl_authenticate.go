@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -24,13 +25,13 @@ func init() {
 	})
 }
 
-func startSASLAuthenticate(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (func(context.Context) (kmsg.Response, error), error) {
+func startSASLAuthenticate(c *conn, ctx context.Context, rc *request.Context, r kmsg.Request) (func(context.Context) (kmsg.Response, error), error) {
 	req := r.(*kmsg.SASLAuthenticateRequest)
 	resp, ok := rc.Session.AuthenticateAgain(ctx, req)
 	if !ok {
 		resp = req.ResponseKind().(*kmsg.SASLAuthenticateResponse)
 		resp.SASLAuthBytes = []byte{}
-		resp.ErrorCode, _ = b.refusal(rc, kerr.IllegalSaslState)
+		resp.ErrorCode, _ = c.b.env.Refusal(rc, kerr.IllegalSaslState)
 		resp.ErrorMessage = kmsg.StringPtr("SaslAuthenticate request received after successful authentication")
 	}
 	return func(context.Context) (kmsg.Response, error) { return resp, nil }, nil

@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -30,13 +31,13 @@ func init() {
 	})
 }
 
-func handleCreatePartitions(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleCreatePartitions(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.CreatePartitionsRequest)
 	resp := req.ResponseKind().(*kmsg.CreatePartitionsResponse)
 	ctx, cancel := b.adminContext(ctx, req.TimeoutMillis)
 	defer cancel()
 
-	exceeded, before := mayMutate(rc, 3), b.cfg.Cluster.Image()
+	exceeded, before := mayMutate(rc, 3), b.env.Cluster.Image()
 	seen := make(map[string]int, len(req.Topics))
 	for i := range req.Topics {
 		seen[req.Topics[i].Topic]++
@@ -55,14 +56,14 @@ func handleCreatePartitions(b *Broker, ctx context.Context, rc *RequestContext, 
 		np, err := b.newPartitions(t)
 		switch {
 		case n > 1:
-			err = coded(kerr.InvalidRequest, "Duplicate topic name.")
+			err = request.Coded(kerr.InvalidRequest, "Duplicate topic name.")
 		case !b.guard.May(rc.Subject, auth.Alter, auth.Topic, t.Topic):
 			err = kerr.TopicAuthorizationFailed
 		case err == nil:
 			err = exceeded
 		}
 		if err != nil {
-			out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 		} else {
 			ask, at = append(ask, np), append(at, len(resp.Topics))
 		}
@@ -72,14 +73,14 @@ func handleCreatePartitions(b *Broker, ctx context.Context, rc *RequestContext, 
 		return resp, nil
 	}
 
-	results := b.cfg.Controller.CreatePartitions(ctx, ask, req.ValidateOnly)
+	results := b.env.Controller.CreatePartitions(ctx, ask, req.ValidateOnly)
 	var index uint64
 	var grown []string
 	for i, slot := range at {
 		out := &resp.Topics[slot]
-		res, err := resultAt(results, i)
+		res, err := request.ResultAt(results, i)
 		if err != nil {
-			out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 			continue
 		}
 		if known := before.Topics.At(out.Topic); known != nil && !req.ValidateOnly {
@@ -102,20 +103,20 @@ func handleCreatePartitions(b *Broker, ctx context.Context, rc *RequestContext, 
 func (b *Broker) newPartitions(t *kmsg.CreatePartitionsRequestTopic) (controller.NewPartitions, error) {
 	np := controller.NewPartitions{Name: t.Topic, Count: t.Count}
 	if t.Count < 1 {
-		return np, coded(kerr.InvalidPartitions, "Number of partitions was set to an invalid non-positive value.")
+		return np, request.Coded(kerr.InvalidPartitions, "Number of partitions was set to an invalid non-positive value.")
 	}
 	for i, a := range t.Assignment {
 		if len(a.Replicas) == 0 {
-			return np, coded(kerr.InvalidReplicaAssignment, fmt.Sprintf("The manual partition assignment includes an empty replica list for new partition %d.", i))
+			return np, request.Coded(kerr.InvalidReplicaAssignment, fmt.Sprintf("The manual partition assignment includes an empty replica list for new partition %d.", i))
 		}
 		np.Assignments = append(np.Assignments, a.Replicas)
 	}
 	// With a null assignment the cluster places the partitions. An empty one is an error, because
 	// the new partitions would have no replicas. The controller can't tell the two apart, so this
 	// is checked here, if the topic is known and would grow.
-	if known := b.cfg.Cluster.Image().Topics.At(t.Topic); known != nil && t.Assignment != nil {
+	if known := b.env.Cluster.Image().Topics.At(t.Topic); known != nil && t.Assignment != nil {
 		if added := int(t.Count) - len(known.Partitions); added > 0 && added != len(t.Assignment) {
-			return np, coded(kerr.InvalidReplicaAssignment, fmt.Sprintf("Attempted to add %d additional partition(s), but only %d assignment(s) were specified.", added, len(t.Assignment)))
+			return np, request.Coded(kerr.InvalidReplicaAssignment, fmt.Sprintf("Attempted to add %d additional partition(s), but only %d assignment(s) were specified.", added, len(t.Assignment)))
 		}
 	}
 	return np, nil

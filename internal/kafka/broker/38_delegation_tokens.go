@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -23,16 +24,16 @@ import (
 // APIs. Without these four they would take it for older than 1.1.
 
 func init() {
-	tokens := func(key, max int16, request string, refuse func(kmsg.Request, auth.Principal, int16) kmsg.Response) {
+	tokens := func(key, max int16, shape string, refuse func(kmsg.Request, auth.Principal, int16) kmsg.Response) {
 		serve(api{
-			key: key, min: 1, max: max, access: free, request: wire.Parse(request),
-			quick: func(*RequestContext, kmsg.Request) bool { return true },
-			handle: func(b *Broker, _ context.Context, rc *RequestContext, req kmsg.Request) (kmsg.Response, error) {
+			key: key, min: 1, max: max, access: free, request: wire.Parse(shape),
+			quick: func(*request.Context, kmsg.Request) bool { return true },
+			handle: func(b *Broker, _ context.Context, rc *request.Context, req kmsg.Request) (kmsg.Response, error) {
 				client, reason := auth.Anonymous, kerr.DelegationTokenRequestNotAllowed
 				if rc.Who != nil && rc.Who.Principal != auth.Anonymous {
 					client, reason = rc.Who.Principal, kerr.DelegationTokenAuthDisabled
 				}
-				code, _ := b.refusal(rc, reason)
+				code, _ := b.env.Refusal(rc, reason)
 				return refuse(req, client, code), nil
 			},
 		})

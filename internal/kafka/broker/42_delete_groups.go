@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -25,7 +26,7 @@ func init() {
 	})
 }
 
-func handleDeleteGroups(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleDeleteGroups(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.DeleteGroupsRequest)
 	resp := kmsg.NewPtrDeleteGroupsResponse()
 	groups := unique(req.Groups)
@@ -34,16 +35,16 @@ func handleDeleteGroups(b *Broker, ctx context.Context, rc *RequestContext, r km
 	for i, id := range groups {
 		work = append(work, func() { b.deleteGroup(ctx, rc, id, &resp.Groups[i]) })
 	}
-	inParallel(b.cfg.Clock, work, parallelLookups)
+	request.InParallel(b.env.Clock, work, request.ParallelLookups)
 	return resp, nil
 }
 
-func (b *Broker) deleteGroup(ctx context.Context, rc *RequestContext, id string, out *kmsg.DeleteGroupsResponseGroup) {
+func (b *Broker) deleteGroup(ctx context.Context, rc *request.Context, id string, out *kmsg.DeleteGroupsResponseGroup) {
 	out.Default()
 	out.Group = id
 	may := b.guard.Permit(rc.Subject, auth.Delete, auth.Group, id)
 	if !may.Given() {
-		out.ErrorCode, _ = b.refusal(rc, kerr.GroupAuthorizationFailed)
+		out.ErrorCode, _ = b.env.Refusal(rc, kerr.GroupAuthorizationFailed)
 		return
 	}
 	ask := kmsg.NewPtrDeleteGroupsRequest()
@@ -55,11 +56,11 @@ func (b *Broker) deleteGroup(ctx context.Context, rc *RequestContext, id string,
 		return
 	}
 	if err == nil {
-		_, err = wait(b, ctx, b.cfg.RequestTimeout, func(done func(struct{}, error)) {
+		_, err = request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func(struct{}, error)) {
 			b.cfg.Groups.Delete(id, func(err error) { done(struct{}{}, err) })
 		})
 	}
-	code, message := b.refusal(rc, err)
+	code, message := b.env.Refusal(rc, err)
 	out.ErrorCode = code
 	if code == kerr.UnknownServerError.Code { // Kafka has a message for no other error
 		out.ErrorMessage = message

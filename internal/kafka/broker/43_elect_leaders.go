@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -56,8 +57,8 @@ const maxElections = 4
 
 // refuseElection answers a client that may not elect leaders. Version 0 has errors of partitions
 // only.
-func (b *Broker) refuseElection(rc *RequestContext, req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse, err error) kmsg.Response {
-	code, message := b.refusal(rc, err)
+func (b *Broker) refuseElection(rc *request.Context, req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse, err error) kmsg.Response {
+	code, message := b.env.Refusal(rc, err)
 	resp.ErrorCode, resp.Topics = code, []kmsg.ElectLeadersResponseTopic{}
 	for _, t := range req.Topics {
 		out := kmsg.ElectLeadersResponseTopic{Topic: t.Topic}
@@ -69,7 +70,7 @@ func (b *Broker) refuseElection(rc *RequestContext, req *kmsg.ElectLeadersReques
 	return resp
 }
 
-func handleElectLeaders(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleElectLeaders(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.ElectLeadersRequest)
 	resp := req.ResponseKind().(*kmsg.ElectLeadersResponse)
 	may, err := b.permitCluster(rc, auth.Alter)
@@ -80,16 +81,16 @@ func handleElectLeaders(b *Broker, ctx context.Context, rc *RequestContext, r km
 	defer cancel()
 	topics, all := req.Topics, req.Topics == nil
 	if all {
-		if !b.elections.Acquire(ctx, 1, memoryTimeout, nil) {
-			b.metrics.starved(rc.Key)
-			return nil, fmt.Errorf("%s: %w", requestName(rc.Key, rc.Version, rc.ClientID), errBusy)
+		if !b.elections.Acquire(ctx, 1, request.MemoryTimeout, nil) {
+			b.env.CountStarved(rc.Key)
+			return nil, fmt.Errorf("%s: %w", request.Name(rc.Key, rc.Version, rc.ClientID), request.ErrBusy)
 		}
 		defer b.elections.Release(1)
 	}
 	if execute, ok := uncleanRequest(req); ok && b.cfg.ElectUnclean != nil {
 		return recoverPartitions(ctx, b, req, execute)
 	}
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	if all {
 		topics = b.everyPartition(img)
 	}
@@ -104,25 +105,25 @@ func handleElectLeaders(b *Broker, ctx context.Context, rc *RequestContext, r km
 		results[i] = make([]error, len(topics[i].Partitions))
 		for j, index := range topics[i].Partitions {
 			if unknown {
-				results[i][j] = coded(kerr.InvalidRequest, fmt.Sprintf("Unknown election type %d.", req.ElectionType))
+				results[i][j] = request.Coded(kerr.InvalidRequest, fmt.Sprintf("Unknown election type %d.", req.ElectionType))
 				continue
 			}
 			work = append(work, func() { results[i][j] = b.elect(ctx, rc, may, img, topics[i].Topic, index, req.ElectionType) })
 		}
 	}
-	inParallel(b.cfg.Clock, work, parallelLookups)
+	request.InParallel(b.env.Clock, work, request.ParallelLookups)
 	resp.Topics = []kmsg.ElectLeadersResponseTopic{}
 	for i, t := range topics {
 		out := kmsg.NewElectLeadersResponseTopic()
 		out.Topic = t.Topic
 		for j, index := range t.Partitions {
 			err := results[i][j]
-			if all && errorOf(err) == kerr.ElectionNotNeeded {
+			if all && request.ErrorOf(err) == kerr.ElectionNotNeeded {
 				continue // in a request for all partitions, as in Kafka
 			}
 			p := kmsg.NewElectLeadersResponseTopicPartition()
 			p.Partition = index
-			p.ErrorCode, p.ErrorMessage = b.refusal(rc, err)
+			p.ErrorCode, p.ErrorMessage = b.env.Refusal(rc, err)
 			out.Partitions = append(out.Partitions, p)
 		}
 		resp.Topics = append(resp.Topics, out)
@@ -146,16 +147,16 @@ func (b *Broker) everyPartition(img *metadata.Image) []kmsg.ElectLeadersRequestT
 
 // elect makes the preferred replica of a partition its leader. It returns nil once that replica
 // leads.
-func (b *Broker) elect(ctx context.Context, rc *RequestContext, may access.Permit, img *metadata.Image, topic string, index int32, kind int8) error {
+func (b *Broker) elect(ctx context.Context, rc *request.Context, may access.Permit, img *metadata.Image, topic string, index int32, kind int8) error {
 	t := img.Topics.At(topic)
 	if t == nil || index < 0 || int(index) >= len(t.Partitions) {
-		return coded(kerr.UnknownTopicOrPartition, "The partition does not exist.")
+		return request.Coded(kerr.UnknownTopicOrPartition, "The partition does not exist.")
 	}
 	p := t.Partitions[index]
 	preferred := p.Target()[0].Node
 	liveLeader := func() int32 {
-		node, _ := b.cfg.Cluster.Leader(p.Group)
-		if node >= 0 && !b.cfg.Cluster.Live(node) {
+		node, _ := b.env.Cluster.Leader(p.Group)
+		if node >= 0 && !b.env.Cluster.Live(node) {
 			return -1
 		}
 		return node
@@ -163,17 +164,17 @@ func (b *Broker) elect(ctx context.Context, rc *RequestContext, may access.Permi
 	leader := liveLeader()
 	switch {
 	case kind == electUnclean && leader >= 0:
-		return coded(kerr.ElectionNotNeeded, "Leader election not needed for topic partition.")
+		return request.Coded(kerr.ElectionNotNeeded, "Leader election not needed for topic partition.")
 	case kind == electUnclean:
-		return coded(kerr.EligibleLeadersNotAvailable, "A leader is elected as soon as a majority of the partition's replicas can be reached. Bring their nodes back, or give them up with chronik cluster elect --unclean.")
+		return request.Coded(kerr.EligibleLeadersNotAvailable, "A leader is elected as soon as a majority of the partition's replicas can be reached. Bring their nodes back, or give them up with chronik cluster elect --unclean.")
 	case leader == preferred:
-		return coded(kerr.ElectionNotNeeded, "Leader election not needed for topic partition.")
-	case !b.cfg.Cluster.Live(preferred):
-		return coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("The preferred leader, broker %d, can't be reached.", preferred))
+		return request.Coded(kerr.ElectionNotNeeded, "Leader election not needed for topic partition.")
+	case !b.env.Cluster.Live(preferred):
+		return request.Coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("The preferred leader, broker %d, can't be reached.", preferred))
 	case slices.Contains(img.Avoided(), preferred):
-		return coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("The preferred leader, broker %d, lacks a listener of the others.", preferred))
+		return request.Coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("The preferred leader, broker %d, lacks a listener of the others.", preferred))
 	case leader < 0:
-		return coded(kerr.PreferredLeaderNotAvailable, "The partition has no leader that could hand over. Try again when one is elected.")
+		return request.Coded(kerr.PreferredLeaderNotAvailable, "The partition has no leader that could hand over. Try again when one is elected.")
 	}
 	for range transferAttempts {
 		if leader >= 0 {
@@ -184,8 +185,8 @@ func (b *Broker) elect(ctx context.Context, rc *RequestContext, may access.Permi
 		if rc.FromPeer {
 			return nil // the node that asked waits for the new leader
 		}
-		attempt, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.LeaderWait)
-		err := b.cfg.Cluster.Await(attempt, func() bool { return liveLeader() == preferred })
+		attempt, cancel := clock.WithTimeout(ctx, b.env.Clock, b.cfg.LeaderWait)
+		err := b.env.Cluster.Await(attempt, func() bool { return liveLeader() == preferred })
 		cancel()
 		if leader = liveLeader(); err == nil || leader == preferred {
 			return nil
@@ -194,27 +195,27 @@ func (b *Broker) elect(ctx context.Context, rc *RequestContext, may access.Permi
 			break
 		}
 	}
-	return coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("Broker %d did not become the leader in time; it may lag behind.", preferred))
+	return request.Coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("Broker %d did not become the leader in time; it may lag behind.", preferred))
 }
 
 // handOver makes the current leader's node begin the transfer.
-func (b *Broker) handOver(ctx context.Context, rc *RequestContext, may access.Permit, leader int32, topic string, p *metadata.Partition, to int32) error {
-	if leader == b.cfg.Cluster.NodeID() {
+func (b *Broker) handOver(ctx context.Context, rc *request.Context, may access.Permit, leader int32, topic string, p *metadata.Partition, to int32) error {
+	if leader == b.env.Cluster.NodeID() {
 		if b.cfg.TransferLeadership != nil {
 			b.cfg.TransferLeadership(p.Group, to)
 		}
 		return nil
 	}
 	if rc.FromPeer {
-		return coded(kerr.NotLeaderForPartition, "The leadership has moved to another node. Try again.")
+		return request.Coded(kerr.NotLeaderForPartition, "The leadership has moved to another node. Try again.")
 	}
 	ask := kmsg.NewPtrElectLeadersRequest()
 	ask.Version = 2
 	ask.TimeoutMillis = 5000
 	ask.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: topic, Partitions: []int32{p.Index}}}
-	answer, err := b.askPeer(ctx, may, leader, ask)
+	answer, err := b.env.AskPeer(ctx, may, leader, ask)
 	if err != nil {
-		return coded(kerr.PreferredLeaderNotAvailable, err.Error())
+		return request.Coded(kerr.PreferredLeaderNotAvailable, err.Error())
 	}
 	for _, t := range answer.(*kmsg.ElectLeadersResponse).Topics {
 		for _, r := range t.Partitions {

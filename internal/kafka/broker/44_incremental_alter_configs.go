@@ -7,6 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -27,7 +28,7 @@ func init() {
 	})
 }
 
-func handleIncrementalAlterConfigs(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleIncrementalAlterConfigs(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.IncrementalAlterConfigsRequest)
 	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
 	if !req.ValidateOnly {
@@ -47,7 +48,7 @@ func handleIncrementalAlterConfigs(b *Broker, ctx context.Context, rc *RequestCo
 	for i, err := range errs {
 		out := kmsg.NewIncrementalAlterConfigsResponseResource()
 		out.ResourceType, out.ResourceName = changes[i].kind, changes[i].name
-		out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+		out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 		tagSuperOnly(&req.Resources[i].UnknownTags, &out.UnknownTags, err)
 		resp.Resources = append(resp.Resources, out)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -29,11 +30,11 @@ func init() {
 	})
 }
 
-func handleAlterPartitionReassignments(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleAlterPartitionReassignments(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.AlterPartitionAssignmentsRequest)
 	resp := req.ResponseKind().(*kmsg.AlterPartitionAssignmentsResponse)
 	if err := b.mayCluster(rc, auth.Alter); err != nil {
-		resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
+		resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 		for _, t := range req.Topics {
 			out := kmsg.AlterPartitionAssignmentsResponseTopic{Topic: t.Topic}
 			for _, p := range t.Partitions {
@@ -56,7 +57,7 @@ func handleAlterPartitionReassignments(b *Broker, ctx context.Context, rc *Reque
 		for j, p := range t.Partitions {
 			out.Partitions[j].Partition = p.Partition
 			if err := checkReassignment(p.Replicas); err != nil {
-				out.Partitions[j].ErrorCode, out.Partitions[j].ErrorMessage = b.refusal(rc, err)
+				out.Partitions[j].ErrorCode, out.Partitions[j].ErrorMessage = b.env.Refusal(rc, err)
 				continue
 			}
 			ask = append(ask, controller.Reassignment{Topic: t.Topic, Partition: p.Partition, Nodes: p.Replicas, Cancel: p.Replicas == nil})
@@ -69,15 +70,15 @@ func handleAlterPartitionReassignments(b *Broker, ctx context.Context, rc *Reque
 	if len(ask) == 0 {
 		return resp, nil
 	}
-	results := b.cfg.Controller.Reassign(ctx, ask, !resp.AllowReplicationFactorChange)
+	results := b.env.Controller.Reassign(ctx, ask, !resp.AllowReplicationFactorChange)
 	var index uint64
 	for i, slot := range at {
-		err := errShortResult
+		err := request.ErrShortResult
 		if i < len(results) {
 			err, index = results[i].Err, max(index, results[i].Index)
 		}
 		out := &resp.Topics[slot[0]].Partitions[slot[1]]
-		out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+		out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 	}
 	b.awaitImages(ctx, index)
 	return resp, nil
@@ -90,11 +91,11 @@ func checkReassignment(replicas []int32) error {
 		return nil
 	}
 	if len(replicas) == 0 {
-		return coded(kerr.InvalidReplicaAssignment, "The manual partition assignment includes an empty replica list.")
+		return request.Coded(kerr.InvalidReplicaAssignment, "The manual partition assignment includes an empty replica list.")
 	}
 	for _, id := range replicas {
 		if id < 0 {
-			return coded(kerr.InvalidReplicaAssignment, fmt.Sprintf("The manual partition assignment includes an invalid broker id %d.", id))
+			return request.Coded(kerr.InvalidReplicaAssignment, fmt.Sprintf("The manual partition assignment includes an invalid broker id %d.", id))
 		}
 	}
 	return nil

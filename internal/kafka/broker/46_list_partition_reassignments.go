@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -30,15 +31,15 @@ func init() {
 	})
 }
 
-func handleListPartitionReassignments(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleListPartitionReassignments(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.ListPartitionReassignmentsRequest)
 	resp := req.ResponseKind().(*kmsg.ListPartitionReassignmentsResponse)
 	resp.Topics = []kmsg.ListPartitionReassignmentsResponseTopic{}
 	if err := b.mayCluster(rc, auth.Describe); err != nil {
-		resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
+		resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 		return resp, nil
 	}
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	all := req.Topics != nil && adminapi.Has(&req.UnknownTags, adminapi.AllPartitionsTag)
 	list := func(t *metadata.Topic, partitions iter.Seq[*metadata.Partition]) {
 		out := kmsg.NewListPartitionReassignmentsResponseTopic()
@@ -66,7 +67,7 @@ func handleListPartitionReassignments(b *Broker, ctx context.Context, rc *Reques
 				}
 			}
 		}
-		if err := b.reserve(ctx, rc, size); err != nil {
+		if err := b.env.Reserve(ctx, rc, size); err != nil {
 			return nil, err
 		}
 		for _, name := range b.sortedTopics(img) {
@@ -78,7 +79,7 @@ func handleListPartitionReassignments(b *Broker, ctx context.Context, rc *Reques
 		if t := img.Topics.At(asked.Topic); t != nil {
 			list(t, func(yield func(*metadata.Partition) bool) {
 				for _, index := range asked.Partitions {
-					if p, kerror := findPartition(t, index); kerror == nil && !yield(p) {
+					if p, kerror := request.FindPartition(t, index); kerror == nil && !yield(p) {
 						return
 					}
 				}

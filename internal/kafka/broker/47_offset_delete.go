@@ -8,6 +8,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
@@ -26,12 +27,12 @@ func init() {
 	})
 }
 
-func handleOffsetDelete(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleOffsetDelete(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.OffsetDeleteRequest)
 	may := b.guard.Permit(rc.Subject, auth.Delete, auth.Group, req.Group)
 	if !may.Given() {
 		resp := kmsg.NewPtrOffsetDeleteResponse()
-		resp.ErrorCode, _ = b.refusal(rc, kerr.GroupAuthorizationFailed)
+		resp.ErrorCode, _ = b.env.Refusal(rc, kerr.GroupAuthorizationFailed)
 		return resp, nil
 	}
 	_, restore := withhold[kmsg.OffsetDeleteRequestTopic, kmsg.OffsetDeleteResponseTopic](b, rc, auth.Read, &req.Topics,
@@ -50,12 +51,12 @@ func handleOffsetDelete(b *Broker, ctx context.Context, rc *RequestContext, r km
 }
 
 // deleteOffsets deletes the offsets that the client may delete.
-func (b *Broker) deleteOffsets(ctx context.Context, rc *RequestContext, may access.Permit, req *kmsg.OffsetDeleteRequest) (*kmsg.OffsetDeleteResponse, error) {
-	answer, err := b.fromCoordinator(ctx, rc, may, req.Group, b.cfg.RequestTimeout, req)
+func (b *Broker) deleteOffsets(ctx context.Context, rc *request.Context, may access.Permit, req *kmsg.OffsetDeleteRequest) (*kmsg.OffsetDeleteResponse, error) {
+	answer, err := b.fromCoordinator(ctx, rc, may, req.Group, b.env.RequestTimeout, req)
 	if answer != nil {
 		return answer.(*kmsg.OffsetDeleteResponse), nil
 	}
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	resp := kmsg.NewPtrOffsetDeleteResponse()
 	topics := make([]kmsg.OffsetDeleteResponseTopic, len(req.Topics))
 	var ask []record.TopicPartition
@@ -64,16 +65,16 @@ func (b *Broker) deleteOffsets(ctx context.Context, rc *RequestContext, may acce
 		rt, ot := &req.Topics[i], &topics[i]
 		ot.Topic = rt.Topic
 		ot.Partitions = make([]kmsg.OffsetDeleteResponseTopicPartition, len(rt.Partitions))
-		t, kerror := findTopic(img, false, rt.Topic, [16]byte{})
+		t, kerror := request.FindTopic(img, false, rt.Topic, [16]byte{})
 		for j := range rt.Partitions {
 			op := &ot.Partitions[j]
 			op.Partition = rt.Partitions[j].Partition
 			k := kerror
 			if k == nil {
-				_, k = findPartition(t, op.Partition)
+				_, k = request.FindPartition(t, op.Partition)
 			}
 			if k != nil {
-				op.ErrorCode, _ = b.refusal(rc, k)
+				op.ErrorCode, _ = b.env.Refusal(rc, k)
 				continue
 			}
 			ask, at = append(ask, record.TopicPartition{Topic: rt.Topic, Partition: op.Partition}), append(at, op)
@@ -85,15 +86,15 @@ func (b *Broker) deleteOffsets(ctx context.Context, rc *RequestContext, may acce
 	}
 	var each []error
 	if err == nil {
-		each, err = wait(b, ctx, b.cfg.RequestTimeout, func(done func([]error, error)) { b.cfg.Groups.DeleteOffsets(req.Group, ask, done) })
+		each, err = request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func([]error, error)) { b.cfg.Groups.DeleteOffsets(req.Group, ask, done) })
 	}
 	if err != nil {
-		resp.ErrorCode, _ = b.refusal(rc, err)
+		resp.ErrorCode, _ = b.env.Refusal(rc, err)
 		resp.Topics = []kmsg.OffsetDeleteResponseTopic{}
 		return resp, nil
 	}
 	for i, op := range at {
-		op.ErrorCode, _ = b.refusal(rc, each[i])
+		op.ErrorCode, _ = b.env.Refusal(rc, each[i])
 	}
 	resp.Topics = topics
 	return resp, nil

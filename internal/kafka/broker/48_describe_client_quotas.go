@@ -10,6 +10,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/quota"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -38,7 +39,7 @@ const (
 // quotaBytes is the memory of an entity in an answer, decoded and encoded, without its names.
 const quotaBytes = 400
 
-func handleDescribeClientQuotas(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleDescribeClientQuotas(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.DescribeClientQuotasRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeClientQuotasResponse)
 	err := b.mayCluster(rc, auth.DescribeConfigs)
@@ -46,19 +47,19 @@ func handleDescribeClientQuotas(b *Broker, ctx context.Context, rc *RequestConte
 		err = checkQuotaFilter(req.Components)
 	}
 	if err != nil {
-		resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
+		resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 		return resp, nil
 	}
 	resp.ErrorMessage = kmsg.StringPtr("") // not null, as Kafka's
 	resp.Entries = []kmsg.DescribeClientQuotasResponseEntry{}
-	quotas := b.cfg.Cluster.Image().Quotas
+	quotas := b.env.Cluster.Image().Quotas
 	size := int64(0)
 	for e := range quotas.Unsorted() {
 		if selects(req, e) {
 			size += int64(quotaBytes + len(e.User.Name) + len(e.Client.Name) + len(e.IP.Name))
 		}
 	}
-	if err := b.reserveAnswer(ctx, rc, size); err != nil {
+	if err := b.env.ReserveAnswer(ctx, rc, size); err != nil {
 		return nil, err
 	}
 	for _, e := range quotas.Entities() {
@@ -125,26 +126,26 @@ func checkQuotaFilter(components []kmsg.DescribeClientQuotasRequestComponent) er
 		c := &components[i]
 		switch {
 		case c.EntityType == "":
-			return coded(kerr.InvalidRequest, "Invalid empty entity type.")
+			return request.Coded(kerr.InvalidRequest, "Invalid empty entity type.")
 		case c.EntityType != "user" && c.EntityType != "client-id" && c.EntityType != "ip":
-			return coded(kerr.UnsupportedVersion, "Unsupported entity type "+c.EntityType)
+			return request.Coded(kerr.UnsupportedVersion, "Unsupported entity type "+c.EntityType)
 		case seen[c.EntityType]:
-			return coded(kerr.InvalidRequest, fmt.Sprintf("Entity type %s cannot appear more than once in the filter.", c.EntityType))
+			return request.Coded(kerr.InvalidRequest, fmt.Sprintf("Entity type %s cannot appear more than once in the filter.", c.EntityType))
 		}
 		seen[c.EntityType] = true
 		switch {
 		case c.MatchType == matchExact && c.Match == nil:
-			return coded(kerr.InvalidRequest, "Request specified MATCH_TYPE_EXACT, but set match string to null.")
+			return request.Coded(kerr.InvalidRequest, "Request specified MATCH_TYPE_EXACT, but set match string to null.")
 		case c.MatchType == matchDefault && c.Match != nil:
-			return coded(kerr.InvalidRequest, "Request specified MATCH_TYPE_DEFAULT, but also specified a match string.")
+			return request.Coded(kerr.InvalidRequest, "Request specified MATCH_TYPE_DEFAULT, but also specified a match string.")
 		case c.MatchType == matchAny && c.Match != nil:
-			return coded(kerr.InvalidRequest, "Request specified MATCH_TYPE_SPECIFIED, but also specified a match string.")
+			return request.Coded(kerr.InvalidRequest, "Request specified MATCH_TYPE_SPECIFIED, but also specified a match string.")
 		case c.MatchType < matchExact || c.MatchType > matchAny:
-			return coded(kerr.InvalidRequest, fmt.Sprintf("Unknown match type %d", c.MatchType))
+			return request.Coded(kerr.InvalidRequest, fmt.Sprintf("Unknown match type %d", c.MatchType))
 		}
 	}
 	if seen["ip"] && len(seen) > 1 {
-		return coded(kerr.InvalidRequest, "Invalid entity filter component combination, IP filter component should not be used with user or clientId filter component.")
+		return request.Coded(kerr.InvalidRequest, "Invalid entity filter component combination, IP filter component should not be used with user or clientId filter component.")
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -30,7 +31,7 @@ func init() {
 	})
 }
 
-func handleAlterClientQuotas(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleAlterClientQuotas(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.AlterClientQuotasRequest)
 	resp := req.ResponseKind().(*kmsg.AlterClientQuotasResponse)
 	resp.Entries = make([]kmsg.AlterClientQuotasResponseEntry, len(req.Entries))
@@ -49,7 +50,7 @@ func handleAlterClientQuotas(b *Broker, ctx context.Context, rc *RequestContext,
 			err = denied
 		}
 		if err != nil {
-			out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 			continue
 		}
 		ask, at = append(ask, changes), append(at, i)
@@ -57,15 +58,15 @@ func handleAlterClientQuotas(b *Broker, ctx context.Context, rc *RequestContext,
 	if len(ask) == 0 {
 		return resp, nil
 	}
-	before := b.cfg.Cluster.Image().Quotas
+	before := b.env.Cluster.Image().Quotas
 	results := b.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult {
-		return b.cfg.Controller.ChangeQuotas(ctx, ask, req.ValidateOnly)
+		return b.env.Controller.ChangeQuotas(ctx, ask, req.ValidateOnly)
 	})
 	log := changeLog{b: b, rc: rc}
 	defer log.end()
 	for i, slot := range at {
 		out := &resp.Entries[slot]
-		if out.ErrorCode, out.ErrorMessage = b.refusal(rc, results[i].Err); results[i].Err == nil && !req.ValidateOnly {
+		if out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, results[i].Err); results[i].Err == nil && !req.ValidateOnly {
 			old := slices.Clone(ask[i])
 			for j, c := range old {
 				old[j].Value = before.Of(c.Entity)[c.Kind]
@@ -94,7 +95,7 @@ func quotaChanges(in *kmsg.AlterClientQuotasRequestEntry, seen map[quota.Entity]
 		return nil, err
 	}
 	if seen[e] {
-		return nil, coded(kerr.InvalidRequest, "The entity is named twice in the request.")
+		return nil, request.Coded(kerr.InvalidRequest, "The entity is named twice in the request.")
 	}
 	seen[e] = true
 	out := make([]quota.Change, len(in.Ops))
@@ -104,18 +105,18 @@ func quotaChanges(in *kmsg.AlterClientQuotasRequestEntry, seen map[quota.Entity]
 		k, ok := quota.ParseKind(op.Key)
 		switch {
 		case !ok:
-			return nil, coded(kerr.InvalidRequest, "Invalid configuration key "+op.Key)
+			return nil, request.Coded(kerr.InvalidRequest, "Invalid configuration key "+op.Key)
 		case done[k]:
-			return nil, coded(kerr.InvalidRequest, "Duplicate quota key "+op.Key)
+			return nil, request.Coded(kerr.InvalidRequest, "Duplicate quota key "+op.Key)
 		case !op.Remove && op.Value == 0:
-			return nil, coded(kerr.InvalidRequest, fmt.Sprintf("%s is 0, and must be above 0: remove the quota to have no limit, or use ACLs to keep a client out", k))
+			return nil, request.Coded(kerr.InvalidRequest, fmt.Sprintf("%s is 0, and must be above 0: remove the quota to have no limit, or use ACLs to keep a client out", k))
 		}
 		done[k], out[i] = true, quota.Change{Entity: e, Kind: k}
 		if !op.Remove {
 			out[i].Value = op.Value
 		}
 		if err := out[i].Check(); err != nil {
-			return nil, coded(kerr.InvalidRequest, err.Error())
+			return nil, request.Coded(kerr.InvalidRequest, err.Error())
 		}
 	}
 	return out, nil
@@ -131,14 +132,14 @@ func quotaEntity(in []kmsg.AlterClientQuotasRequestEntryEntity) (e quota.Entity,
 		}
 		switch {
 		case to == nil:
-			return e, coded(kerr.InvalidRequest, "Unhandled client quota entity type: "+in[i].Type)
+			return e, request.Coded(kerr.InvalidRequest, "Unhandled client quota entity type: "+in[i].Type)
 		case to.Set:
-			return e, coded(kerr.InvalidRequest, "Invalid client quota entity, duplicate entity entry "+in[i].Type)
+			return e, request.Coded(kerr.InvalidRequest, "Invalid client quota entity, duplicate entity entry "+in[i].Type)
 		case in[i].Name == nil:
 			*to = quota.Default
 			continue
 		case *in[i].Name == "":
-			return e, coded(kerr.InvalidRequest, "Empty "+in[i].Type+" not supported")
+			return e, request.Coded(kerr.InvalidRequest, "Empty "+in[i].Type+" not supported")
 		}
 		*to = quota.Named(*in[i].Name)
 		if addr, err := netip.ParseAddr(to.Name); err == nil && to == &e.IP {
@@ -146,7 +147,7 @@ func quotaEntity(in []kmsg.AlterClientQuotasRequestEntryEntity) (e quota.Entity,
 		}
 	}
 	if err := e.Check(); err != nil {
-		return e, coded(kerr.InvalidRequest, err.Error())
+		return e, request.Coded(kerr.InvalidRequest, err.Error())
 	}
 	return e, nil
 }

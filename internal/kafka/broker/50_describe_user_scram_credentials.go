@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -25,15 +26,15 @@ func init() {
 	})
 }
 
-func handleDescribeUserSCRAMCredentials(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleDescribeUserSCRAMCredentials(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.DescribeUserSCRAMCredentialsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeUserSCRAMCredentialsResponse)
 	if err := b.mayCluster(rc, auth.Describe); err != nil {
-		resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
+		resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 		return resp, nil
 	}
 	resp.ErrorMessage = kmsg.StringPtr("") // not null, as Kafka's
-	users, times := b.cfg.Cluster.Image().Users, map[string]int{}
+	users, times := b.env.Cluster.Image().Users, map[string]int{}
 	for i := range req.Users {
 		times[req.Users[i].Name]++
 	}
@@ -44,7 +45,7 @@ func handleDescribeUserSCRAMCredentials(b *Broker, ctx context.Context, rc *Requ
 	for name := range names {
 		size += int64(itemBytes + len(name))
 	}
-	if err := b.reserveAnswer(ctx, rc, size); err != nil {
+	if err := b.env.ReserveAnswer(ctx, rc, size); err != nil {
 		return nil, err
 	}
 	for _, name := range slices.Sorted(names) {
@@ -52,9 +53,9 @@ func handleDescribeUserSCRAMCredentials(b *Broker, ctx context.Context, rc *Requ
 		out.User = name
 		switch {
 		case times[name] > 1:
-			out.ErrorCode, out.ErrorMessage = b.refusal(rc, coded(kerr.DuplicateResource, "Cannot describe SCRAM credentials for the same user twice in a single request: "+name))
+			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, request.Coded(kerr.DuplicateResource, "Cannot describe SCRAM credentials for the same user twice in a single request: "+name))
 		case !users.Has(name):
-			out.ErrorCode, out.ErrorMessage = b.refusal(rc, coded(kerr.ResourceNotFound, "Attempt to describe a user credential that does not exist: "+name))
+			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, request.Coded(kerr.ResourceNotFound, "Attempt to describe a user credential that does not exist: "+name))
 		default:
 			for _, m := range users.Mechanisms(name) {
 				out.CredentialInfos = append(out.CredentialInfos, kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo{

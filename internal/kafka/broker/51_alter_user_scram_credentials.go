@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -30,7 +31,7 @@ func init() {
 	})
 }
 
-func handleAlterUserSCRAMCredentials(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleAlterUserSCRAMCredentials(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.AlterUserSCRAMCredentialsRequest)
 	resp := req.ResponseKind().(*kmsg.AlterUserSCRAMCredentialsResponse)
 	refused := b.mayChangeUsers(ctx, rc)
@@ -42,7 +43,7 @@ func handleAlterUserSCRAMCredentials(b *Broker, ctx context.Context, rc *Request
 		}
 		changes[name], errs[name] = change, err
 		if times[name] > 1 {
-			errs[name] = coded(kerr.DuplicateResource, "A user credential cannot be altered twice in the same request")
+			errs[name] = request.Coded(kerr.DuplicateResource, "A user credential cannot be altered twice in the same request")
 		}
 		if denied := refused(name); denied != nil {
 			errs[name] = denied
@@ -64,15 +65,15 @@ func handleAlterUserSCRAMCredentials(b *Broker, ctx context.Context, rc *Request
 		}
 	}
 	if len(ask) > 0 {
-		before := b.cfg.Cluster.Image().Users
-		results := b.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult { return b.cfg.Controller.ChangeUsers(ctx, ask) })
+		before := b.env.Cluster.Image().Users
+		results := b.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult { return b.env.Controller.ChangeUsers(ctx, ask) })
 		log := changeLog{b: b, rc: rc}
 		defer log.end()
 		for i, c := range ask {
 			if errs[c.User] = results[i].Err; results[i].Err == nil {
 				// The controller ends the others if the change replaces a credential, and keeps
 				// them if it adds one.
-				others := slices.DeleteFunc(b.cfg.Cluster.Image().Users.Mechanisms(c.User), func(m auth.Mechanism) bool { return m == c.Mechanism })
+				others := slices.DeleteFunc(b.env.Cluster.Image().Users.Mechanisms(c.User), func(m auth.Mechanism) bool { return m == c.Mechanism })
 				log.Info("a user's credential was changed", "user", c.User, "mechanism", c.Mechanism, "deleted", c.Credential == nil, "unchanged", others)
 				for _, m := range before.Mechanisms(c.User) {
 					if c.Credential != nil && m != c.Mechanism && !slices.Contains(others, m) {
@@ -85,7 +86,7 @@ func handleAlterUserSCRAMCredentials(b *Broker, ctx context.Context, rc *Request
 	for _, name := range order {
 		out := kmsg.NewAlterUserSCRAMCredentialsResponseResult()
 		out.User = name
-		out.ErrorCode, out.ErrorMessage = b.refusal(rc, errs[name])
+		out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, errs[name])
 		tagSuperOnly(&req.UnknownTags, &out.UnknownTags, errs[name])
 		resp.Results = append(resp.Results, out)
 	}
@@ -95,11 +96,11 @@ func handleAlterUserSCRAMCredentials(b *Broker, ctx context.Context, rc *Request
 func checkUser(name string, mechanism int8) error {
 	switch err := auth.CheckUserName(name); {
 	case name == "":
-		return coded(kerr.UnacceptableCredential, "Username must not be empty")
+		return request.Coded(kerr.UnacceptableCredential, "Username must not be empty")
 	case err != nil:
-		return coded(kerr.UnacceptableCredential, err.Error())
+		return request.Coded(kerr.UnacceptableCredential, err.Error())
 	case !auth.Mechanism(mechanism).Valid():
-		return coded(kerr.UnsupportedSaslMechanism, "Unknown SCRAM mechanism")
+		return request.Coded(kerr.UnsupportedSaslMechanism, "Unknown SCRAM mechanism")
 	}
 	return nil
 }
@@ -113,13 +114,13 @@ func newCredential(u *kmsg.AlterUserSCRAMCredentialsRequestUpsertion) (auth.User
 	}
 	switch {
 	case u.Iterations < auth.MinIterations:
-		return c, coded(kerr.UnacceptableCredential, "Too few iterations")
+		return c, request.Coded(kerr.UnacceptableCredential, "Too few iterations")
 	case u.Iterations > auth.MaxIterations:
-		return c, coded(kerr.UnacceptableCredential, "Too many iterations")
+		return c, request.Coded(kerr.UnacceptableCredential, "Too many iterations")
 	}
 	c.Credential = auth.FromSalted(m, u.Salt, u.SaltedPassword, int(u.Iterations))
 	if err := c.Credential.Valid(m); err != nil {
-		return c, coded(kerr.UnacceptableCredential, err.Error())
+		return c, request.Coded(kerr.UnacceptableCredential, err.Error())
 	}
 	return c, nil
 }

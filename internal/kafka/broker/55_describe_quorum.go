@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
@@ -39,12 +40,12 @@ func init() {
 	})
 }
 
-func handleDescribeQuorum(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleDescribeQuorum(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.DescribeQuorumRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeQuorumResponse)
 	may, err := b.permitCluster(rc, auth.Describe)
 	if err != nil {
-		resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
+		resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 		return resp, nil
 	}
 	resp.ErrorMessage = kmsg.StringPtr("") // not null, as Kafka's
@@ -55,18 +56,18 @@ func handleDescribeQuorum(b *Broker, ctx context.Context, rc *RequestContext, r 
 			for _, p := range t.Partitions {
 				part := kmsg.NewDescribeQuorumResponseTopicPartition()
 				part.Partition = p.Partition
-				part.ErrorCode, part.ErrorMessage = b.refusal(rc, kerr.UnknownTopicOrPartition)
+				part.ErrorCode, part.ErrorMessage = b.env.Refusal(rc, kerr.UnknownTopicOrPartition)
 				out.Partitions = append(out.Partitions, part)
 			}
 			resp.Topics = append(resp.Topics, out)
 		}
 		return resp, nil
 	}
-	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.env.RequestTimeout)
 	defer cancel()
 	err = b.describeQuorum(ctx, resp)
-	if leader, _ := b.cfg.Cluster.Leader(metadata.MetadataGroup); err != nil && !rc.FromPeer && leader >= 0 && leader != b.cfg.Cluster.NodeID() {
-		answer, askErr := b.askPeer(ctx, may, leader, req)
+	if leader, _ := b.env.Cluster.Leader(metadata.MetadataGroup); err != nil && !rc.FromPeer && leader >= 0 && leader != b.env.Cluster.NodeID() {
+		answer, askErr := b.env.AskPeer(ctx, may, leader, req)
 		if askErr == nil {
 			return answer, nil
 		}
@@ -78,7 +79,7 @@ func handleDescribeQuorum(b *Broker, ctx context.Context, rc *RequestContext, r 
 	}
 	if err != nil {
 		resp.Topics, resp.Nodes = nil, nil
-		resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, withUndecided(err, undecided))
+		resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, withUndecided(err, undecided))
 	}
 	if adminapi.Has(&req.UnknownTags, adminapi.UndecidedTag) && err != nil {
 		adminapi.Put(&resp.UnknownTags, adminapi.UndecidedTag, undecided)
@@ -122,17 +123,17 @@ func (b *Broker) describeQuorum(ctx context.Context, resp *kmsg.DescribeQuorumRe
 	}
 	got := make(chan answer, 1)
 	q.Progress(func(term uint64, all []multiraft.Progress, err error) { got <- answer{term, all, err} })
-	a, err := clock.Recv(b.cfg.Clock, ctx, got)
+	a, err := clock.Recv(b.env.Clock, ctx, got)
 	if err != nil {
 		return err
 	}
 	if a.err != nil {
 		return a.err
 	}
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	part := kmsg.NewDescribeQuorumResponseTopicPartition()
 	part.ErrorMessage = kmsg.StringPtr("")
-	part.LeaderID, part.LeaderEpoch, part.HighWatermark = b.cfg.Cluster.NodeID(), int32(a.term), int64(q.Status().Commit)+1
+	part.LeaderID, part.LeaderEpoch, part.HighWatermark = b.env.Cluster.NodeID(), int32(a.term), int64(q.Status().Commit)+1
 	for _, p := range a.all {
 		state := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
 		state.ReplicaID, state.LogEndOffset = p.Node, -1

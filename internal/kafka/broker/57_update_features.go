@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -21,22 +22,22 @@ import (
 
 func init() {
 	serve(api{
-		key: 57, min: 0, max: 2, handle: handleUpdateFeatures, quick: func(*RequestContext, kmsg.Request) bool { return true },
+		key: 57, min: 0, max: 2, handle: handleUpdateFeatures, quick: func(*request.Context, kmsg.Request) bool { return true },
 		access:  []need{{auth.Alter, auth.Cluster}},
 		request: wire.Parse("4 [ s 2 0-0 1 1+ 1 ] 1+ 1"),
 	})
 }
 
-func handleUpdateFeatures(b *Broker, _ context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleUpdateFeatures(b *Broker, _ context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.UpdateFeaturesRequest)
 	resp := kmsg.NewPtrUpdateFeaturesResponse()
 	if err := b.mayCluster(rc, auth.Alter); err != nil {
-		resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
+		resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 		return resp, nil
 	}
 	for _, u := range req.FeatureUpdates {
 		if err := checkFeature(&u); err != nil {
-			resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
+			resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 			resp.Results = nil
 			return resp, nil
 		}
@@ -47,7 +48,7 @@ func handleUpdateFeatures(b *Broker, _ context.Context, rc *RequestContext, r km
 
 func checkFeature(u *kmsg.UpdateFeaturesRequestFeatureUpdate) error {
 	refuse := func(format string, args ...any) error {
-		return coded(kerr.InvalidUpdateVersion, fmt.Sprintf("Invalid update version %d for feature %.100s. ", u.MaxVersionLevel, u.Feature)+fmt.Sprintf(format, args...))
+		return request.Coded(kerr.InvalidUpdateVersion, fmt.Sprintf("Invalid update version %d for feature %.100s. ", u.MaxVersionLevel, u.Feature)+fmt.Sprintf(format, args...))
 	}
 	for _, f := range features {
 		switch {

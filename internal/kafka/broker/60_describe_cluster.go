@@ -9,6 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -28,7 +29,7 @@ func init() {
 	})
 }
 
-func handleDescribeCluster(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleDescribeCluster(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.DescribeClusterRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
 	resp.EndpointType = req.EndpointType
@@ -36,11 +37,11 @@ func handleDescribeCluster(b *Broker, ctx context.Context, rc *RequestContext, r
 	case rc.Version < 1 || req.EndpointType == 1:
 		resp.EndpointType = 1
 	case req.EndpointType == 2:
-		return b.failDescribeCluster(rc, resp, coded(kerr.MismatchedEndpointType, "The request was sent to an endpoint of the wrong type: this one is for brokers, and there is none for controllers."))
+		return b.failDescribeCluster(rc, resp, request.Coded(kerr.MismatchedEndpointType, "The request was sent to an endpoint of the wrong type: this one is for brokers, and there is none for controllers."))
 	default:
-		return b.failDescribeCluster(rc, resp, coded(kerr.UnsupportedEndpointType, "Unsupported endpoint type."))
+		return b.failDescribeCluster(rc, resp, request.Coded(kerr.UnsupportedEndpointType, "Unsupported endpoint type."))
 	}
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	resp.ClusterID = img.ClusterID
 	resp.ControllerID = b.adminController(img, rc.Mode)
 	if req.IncludeClusterAuthorizedOperations {
@@ -56,26 +57,26 @@ func handleDescribeCluster(b *Broker, ctx context.Context, rc *RequestContext, r
 		front := kmsg.NewDescribeClusterResponseBroker()
 		front.NodeID, front.Host, front.Port = frontID(img), rc.Mode.Host, rc.Mode.Port
 		if n := img.Nodes[b.frontNode(img)]; n != nil {
-			front.Rack = rackOf(n)
+			front.Rack = request.RackOf(n)
 		}
 		resp.Brokers = append(resp.Brokers, front)
 		return resp, nil
 	}
 	for _, n := range sortedNodes(img) {
-		live := b.cfg.Cluster.Live(n.ID)
-		at, ok := rc.Mode.endpoint(n)
+		live := b.env.Cluster.Live(n.ID)
+		at, ok := rc.Mode.Endpoint(n)
 		if !ok || !live && !req.IncludeFencedBrokers {
 			continue
 		}
 		out := kmsg.NewDescribeClusterResponseBroker()
-		out.NodeID, out.Host, out.Port, out.Rack, out.IsFenced = n.ID, at.Host, at.Port, rackOf(n), !live
+		out.NodeID, out.Host, out.Port, out.Rack, out.IsFenced = n.ID, at.Host, at.Port, request.RackOf(n), !live
 		resp.Brokers = append(resp.Brokers, out)
 	}
 	return resp, nil
 }
 
-func (b *Broker) failDescribeCluster(rc *RequestContext, resp *kmsg.DescribeClusterResponse, err error) (kmsg.Response, error) {
+func (b *Broker) failDescribeCluster(rc *request.Context, resp *kmsg.DescribeClusterResponse, err error) (kmsg.Response, error) {
 	resp.EndpointType = 1 // in every error, as in Kafka
-	resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
+	resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 	return resp, nil
 }

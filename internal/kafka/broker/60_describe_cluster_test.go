@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 func TestDescribeCluster(t *testing.T) {
@@ -71,7 +72,7 @@ func TestDescribeClusterControllerIsALiveBroker(t *testing.T) {
 }
 
 func TestDescribeClusterOneAddressMode(t *testing.T) {
-	resp := callAdmin[*kmsg.DescribeClusterResponse](t, newAdminCluster().broker(t), 2, kmsg.NewPtrDescribeClusterRequest(), ListenerConfig{OneAddress: true, Host: "lb", Port: 9})
+	resp := callAdmin[*kmsg.DescribeClusterResponse](t, newAdminCluster().broker(t), 2, kmsg.NewPtrDescribeClusterRequest(), request.ListenerConfig{OneAddress: true, Host: "lb", Port: 9})
 	if len(resp.Brokers) != 1 || resp.Brokers[0].NodeID != 1 || resp.Brokers[0].Host != "lb" || resp.Brokers[0].Port != 9 || resp.ControllerID != 1 {
 		t.Errorf("%+v", resp)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -29,12 +30,12 @@ func init() {
 	})
 }
 
-func handleDescribeProducers(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleDescribeProducers(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.DescribeProducersRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)
-	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.env.RequestTimeout)
 	defer cancel()
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	may, restore := withhold[kmsg.DescribeProducersRequestTopic, kmsg.DescribeProducersResponseTopic](b, rc, auth.Read, &req.Topics,
 		func(t *kmsg.DescribeProducersRequestTopic) (string, bool) { return t.Topic, true })
 	var topics []*kmsg.DescribeProducersRequestTopic // of each partition in the request
@@ -45,7 +46,7 @@ func handleDescribeProducers(b *Broker, ctx context.Context, rc *RequestContext,
 		}
 	}
 	parts := make([]kmsg.DescribeProducersResponseTopicPartition, len(indexes))
-	err := collect(b, ctx, rc, parts, func(i int, out *kmsg.DescribeProducersResponseTopicPartition) int64 {
+	err := request.Collect(b.env, ctx, rc, parts, func(i int, out *kmsg.DescribeProducersResponseTopicPartition) int64 {
 		return b.describeProducers(ctx, rc, may, img, topics[i], indexes[i], out)
 	})
 	for _, t := range req.Topics {
@@ -70,22 +71,22 @@ const producerBytes = 100
 
 // describeProducers describes the producers of a partition, and returns the memory that they take
 // in the answer. It leaves them out if that alone exceeds MaxAnswerBytes.
-func (b *Broker) describeProducers(ctx context.Context, rc *RequestContext, may access.Permit, img *metadata.Image, rt *kmsg.DescribeProducersRequestTopic, index int32, out *kmsg.DescribeProducersResponseTopicPartition) (size int64) {
+func (b *Broker) describeProducers(ctx context.Context, rc *request.Context, may access.Permit, img *metadata.Image, rt *kmsg.DescribeProducersRequestTopic, index int32, out *kmsg.DescribeProducersResponseTopicPartition) (size int64) {
 	out.Partition = index
 	if err := controller.CheckTopicName(rt.Topic); err != nil {
-		out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+		out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 		return 0
 	}
 	at, kerror := b.place(rc, img, rt.Topic, &rt.UnknownTags, index)
 	switch {
 	case kerror != nil:
-		out.ErrorCode, out.ErrorMessage = b.refusal(rc, kerror)
+		out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, kerror)
 	case at.local == nil:
 		b.describeProducersAt(ctx, rc, may, &at, out)
 	case !at.local.Opened():
-		out.ErrorCode, out.ErrorMessage = b.refusal(rc, kerr.NotLeaderForPartition)
+		out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, kerr.NotLeaderForPartition)
 	default:
-		if size = int64(at.local.ProducerCount()) * producerBytes; size > int64(b.cfg.MaxAnswerBytes) {
+		if size = int64(at.local.ProducerCount()) * producerBytes; size > int64(b.env.MaxAnswerBytes) {
 			return size
 		}
 		for _, p := range at.local.Producers() {
@@ -99,7 +100,7 @@ func (b *Broker) describeProducers(ctx context.Context, rc *RequestContext, may 
 }
 
 // describeProducersAt asks the node that leads the partition.
-func (b *Broker) describeProducersAt(ctx context.Context, rc *RequestContext, may access.Permit, at *place, out *kmsg.DescribeProducersResponseTopicPartition) {
+func (b *Broker) describeProducersAt(ctx context.Context, rc *request.Context, may access.Permit, at *place, out *kmsg.DescribeProducersResponseTopicPartition) {
 	req := kmsg.NewPtrDescribeProducersRequest()
 	req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: at.topic.Name, Partitions: []int32{out.Partition}}}
 	bind(&req.Topics[0].UnknownTags, at.topic)
@@ -110,7 +111,7 @@ func (b *Broker) describeProducersAt(ctx context.Context, rc *RequestContext, ma
 		return parts
 	})
 	if err != nil {
-		out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+		out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 		return
 	}
 	*out = *got

@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -29,27 +30,27 @@ func init() {
 	})
 }
 
-func handleUnregisterBroker(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleUnregisterBroker(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.UnregisterBrokerRequest)
 	resp := req.ResponseKind().(*kmsg.UnregisterBrokerResponse)
 	if err := b.mayCluster(rc, auth.Alter); err != nil {
-		resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
+		resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 		return resp, nil
 	}
 	ctx, cancel := b.adminContext(ctx, 0)
 	defer cancel()
-	remove, done := b.cfg.Controller.RemoveNode, "a node was removed from the cluster"
+	remove, done := b.env.Controller.RemoveNode, "a node was removed from the cluster"
 	if adminapi.Has(&req.UnknownTags, adminapi.AbandonTag) && b.cfg.Directories != nil {
 		remove, done = b.cfg.Directories.Abandon, "the old data directory of a node was given up"
 	}
 	err := remove(ctx, req.BrokerID)
 	if errors.Is(err, controller.ErrUnknownNode) {
-		err = coded(kerr.BrokerIDNotRegistered, err.Error())
+		err = request.Coded(kerr.BrokerIDNotRegistered, err.Error())
 	}
 	if err == nil {
 		log := changeLog{b: b, rc: rc}
 		log.Info(done, "node", req.BrokerID)
 	}
-	resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
+	resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 	return resp, nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -27,17 +28,17 @@ func init() {
 	})
 }
 
-func handleDescribeTransactions(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleDescribeTransactions(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.DescribeTransactionsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeTransactionsResponse)
 	ids := unique(req.TransactionalIDs)
 	resp.TransactionStates = make([]kmsg.DescribeTransactionsResponseTransactionState, len(ids))
-	_, outdated := b.imageWith(ctx, rc, func(img *metadata.Image) bool { return img.Topics.At(txn.Topic) != nil })
-	return resp, collect(b, ctx, rc, resp.TransactionStates, func(i int, out *kmsg.DescribeTransactionsResponseTransactionState) (size int64) {
+	_, outdated := b.env.ImageWith(ctx, rc, func(img *metadata.Image) bool { return img.Topics.At(txn.Topic) != nil })
+	return resp, request.Collect(b.env, ctx, rc, resp.TransactionStates, func(i int, out *kmsg.DescribeTransactionsResponseTransactionState) (size int64) {
 		if err := b.describeTransaction(ctx, rc, ids[i], outdated, out); err != nil {
 			*out = kmsg.NewDescribeTransactionsResponseTransactionState()
 			out.TransactionalID = ids[i]
-			out.ErrorCode, _ = b.refusal(rc, err)
+			out.ErrorCode, _ = b.env.Refusal(rc, err)
 		}
 		for _, t := range out.Topics {
 			size += int64(itemBytes + len(t.Topic) + 4*len(t.Partitions))
@@ -47,7 +48,7 @@ func handleDescribeTransactions(b *Broker, ctx context.Context, rc *RequestConte
 }
 
 // describeTransaction describes one id. outdated says that the metadata may lack txn.Topic wrongly.
-func (b *Broker) describeTransaction(ctx context.Context, rc *RequestContext, id string, outdated bool, out *kmsg.DescribeTransactionsResponseTransactionState) error {
+func (b *Broker) describeTransaction(ctx context.Context, rc *request.Context, id string, outdated bool, out *kmsg.DescribeTransactionsResponseTransactionState) error {
 	may := b.guard.Permit(rc.Subject, auth.Describe, auth.TransactionalID, id)
 	switch {
 	case !may.Given():
@@ -56,7 +57,7 @@ func (b *Broker) describeTransaction(ctx context.Context, rc *RequestContext, id
 		return kerr.InvalidRequest
 	case outdated:
 		return txn.ErrNotAvailable
-	case b.cfg.Transactions == nil || b.cfg.Cluster.Image().Topics.At(txn.Topic) == nil:
+	case b.cfg.Transactions == nil || b.env.Cluster.Image().Topics.At(txn.Topic) == nil:
 		return kerr.TransactionalIDNotFound
 	}
 	ask := kmsg.NewPtrDescribeTransactionsRequest()
@@ -72,7 +73,7 @@ func (b *Broker) describeTransaction(ctx context.Context, rc *RequestContext, id
 		}
 		*out = got[0]
 	} else {
-		d, err := wait(b, ctx, b.cfg.RequestTimeout, func(done func(txn.Description, error)) { b.cfg.Transactions.Describe(id, done) })
+		d, err := request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func(txn.Description, error)) { b.cfg.Transactions.Describe(id, done) })
 		if err != nil {
 			return err
 		}

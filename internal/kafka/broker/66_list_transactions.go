@@ -14,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -36,11 +37,11 @@ func init() {
 
 var transactionStates = []string{"Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "PrepareEpochFence", "Dead"}
 
-func handleListTransactions(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleListTransactions(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.ListTransactionsRequest)
 	resp := req.ResponseKind().(*kmsg.ListTransactionsResponse)
 	if _, err := consumer.CompileRegex(patternOf(req)); err != nil {
-		resp.ErrorCode, _ = b.refusal(rc, kerr.InvalidRegularExpression)
+		resp.ErrorCode, _ = b.env.Refusal(rc, kerr.InvalidRegularExpression)
 		return resp, nil
 	}
 	for _, state := range unique(req.StateFilters) {
@@ -53,7 +54,7 @@ func handleListTransactions(b *Broker, ctx context.Context, rc *RequestContext, 
 	}
 	all, err := b.listTransactions(ctx, rc, req)
 	if err != nil {
-		resp.ErrorCode, _ = b.refusal(rc, err)
+		resp.ErrorCode, _ = b.env.Refusal(rc, err)
 		return resp, nil
 	}
 	resp.TransactionStates = slices.DeleteFunc(all, func(t listedTransaction) bool {
@@ -73,11 +74,11 @@ func patternOf(req *kmsg.ListTransactionsRequest) string {
 type listedTransaction = kmsg.ListTransactionsResponseTransactionState
 
 // listTransactions returns the transactional ids that match a request. It checks no permissions.
-func (b *Broker) listTransactions(ctx context.Context, rc *RequestContext, req *kmsg.ListTransactionsRequest) ([]listedTransaction, error) {
+func (b *Broker) listTransactions(ctx context.Context, rc *request.Context, req *kmsg.ListTransactionsRequest) ([]listedTransaction, error) {
 	text := func(t *listedTransaction) int { return len(t.TransactionalID) }
 	return listAll(b, ctx, rc, txn.Topic, text, func(ctx context.Context, node int32) ([]listedTransaction, error) {
-		if node != b.cfg.Cluster.NodeID() {
-			answer, err := b.askPeer(ctx, access.ListPermit, node, req)
+		if node != b.env.Cluster.NodeID() {
+			answer, err := b.env.AskPeer(ctx, access.ListPermit, node, req)
 			resp, _ := answer.(*kmsg.ListTransactionsResponse)
 			if err != nil || resp.ErrorCode != 0 {
 				return nil, fmt.Errorf("%w: node %d has not listed its transactions", txn.ErrNotAvailable, node)
@@ -96,7 +97,7 @@ const maxMatches = 4
 func transactionsHere(b *Broker, ctx context.Context, req *kmsg.ListTransactionsRequest) (list []listedTransaction, err error) {
 	var pattern *regexp.Regexp
 	if p := patternOf(req); p != "" {
-		if !b.matches.Acquire(ctx, 1, memoryTimeout, b.draining.ch) {
+		if !b.matches.Acquire(ctx, 1, request.MemoryTimeout, b.env.Draining) {
 			return nil, txn.ErrNotAvailable
 		}
 		defer b.matches.Release(1)
@@ -105,7 +106,7 @@ func transactionsHere(b *Broker, ctx context.Context, req *kmsg.ListTransactions
 		}
 	}
 	all, err := listHere(b, ctx, b.cfg.Transactions.List)
-	now := b.cfg.Clock.Now()
+	now := b.env.Clock.Now()
 	states, producers := slices.Sorted(slices.Values(req.StateFilters)), slices.Sorted(slices.Values(req.ProducerIDFilters))
 	for i := range all {
 		d := &all[i]
@@ -114,7 +115,7 @@ func transactionsHere(b *Broker, ctx context.Context, req *kmsg.ListTransactions
 		if recent || !passes(states, d.State.String()) || !passes(producers, d.ProducerID) {
 			continue
 		}
-		if pattern != nil && (ctx.Err() != nil || b.cfg.Clock.Now().Sub(now) > b.cfg.RequestTimeout) {
+		if pattern != nil && (ctx.Err() != nil || b.env.Clock.Now().Sub(now) > b.env.RequestTimeout) {
 			return nil, fmt.Errorf("%w: matching the pattern takes too long", txn.ErrNotAvailable)
 		}
 		if pattern == nil || pattern.MatchString(d.ID) {

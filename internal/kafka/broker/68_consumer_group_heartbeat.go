@@ -9,6 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -31,7 +32,7 @@ func init() {
 	})
 }
 
-func handleConsumerGroupHeartbeat(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleConsumerGroupHeartbeat(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.ConsumerGroupHeartbeatRequest)
 	mayRead := b.guard.Sees(rc.Subject, auth.Read, auth.Group, req.Group) // memberRequest logs the decision.
 	for _, topic := range req.SubscribedTopicNames {
@@ -41,15 +42,15 @@ func handleConsumerGroupHeartbeat(b *Broker, ctx context.Context, rc *RequestCon
 			return resp, nil
 		}
 	}
-	proxied, err := b.memberRequest(ctx, rc, req.Group, b.cfg.RequestTimeout, req)
+	proxied, err := b.memberRequest(ctx, rc, req.Group, b.env.RequestTimeout, req)
 	if proxied != nil {
-		return reserveBuilt(b, ctx, rc, proxied, assignedBytes(proxied.(*kmsg.ConsumerGroupHeartbeatResponse)))
+		return b.env.ReserveBuilt(ctx, rc, proxied, assignedBytes(proxied.(*kmsg.ConsumerGroupHeartbeatResponse)))
 	}
 	var answer group.ConsumerAnswer
 	if err == nil {
 		hb := consumer.Heartbeat{
 			Version: rc.Version, Group: req.Group, Member: req.MemberID, Epoch: req.MemberEpoch, Instance: req.InstanceID, Rack: req.RackID,
-			ClientID: clientID(rc), ClientHost: clientHost(rc), RebalanceTimeout: req.RebalanceTimeoutMillis,
+			ClientID: rc.Client(), ClientHost: rc.Host(), RebalanceTimeout: req.RebalanceTimeoutMillis,
 			Topics: req.SubscribedTopicNames, Regex: req.SubscribedTopicRegex, Assignor: req.ServerAssignor, HasOwned: req.Topics != nil,
 			Sees: b.guard.TopicsSeenBy(rc.Subject),
 		}
@@ -60,7 +61,7 @@ func handleConsumerGroupHeartbeat(b *Broker, ctx context.Context, rc *RequestCon
 			}
 		}
 		hb.Owned = consumer.NewAssignment(owned)
-		answer, err = waitAtRest(b, ctx, rc, func(done func(group.ConsumerAnswer, error)) { b.cfg.Groups.ConsumerHeartbeat(hb, done) })
+		answer, err = request.WaitAtRest(b.env, ctx, rc, func(done func(group.ConsumerAnswer, error)) { b.cfg.Groups.ConsumerHeartbeat(hb, done) })
 	}
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	resp.ErrorCode, resp.ErrorMessage = b.groupRefusal(rc, err)
@@ -74,7 +75,7 @@ func handleConsumerGroupHeartbeat(b *Broker, ctx context.Context, rc *RequestCon
 			resp.Assignment.Topics = append(resp.Assignment.Topics, kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{TopicID: id, Partitions: partitions})
 		})
 	}
-	return reserveBuilt(b, ctx, rc, resp, assignedBytes(resp))
+	return b.env.ReserveBuilt(ctx, rc, resp, assignedBytes(resp))
 }
 
 // assignedBytes estimates the memory of the assignment in an answer.
@@ -89,15 +90,15 @@ func assignedBytes(resp *kmsg.ConsumerGroupHeartbeatResponse) (n int) {
 
 // quickConsumerGroupHeartbeat says that a heartbeat without changes is answered at once. Most of
 // the time it causes no write.
-func quickConsumerGroupHeartbeat(rc *RequestContext, r kmsg.Request) bool {
+func quickConsumerGroupHeartbeat(rc *request.Context, r kmsg.Request) bool {
 	req := r.(*kmsg.ConsumerGroupHeartbeatRequest)
 	return answeredHere(rc, r) && req.MemberEpoch > 0 && req.Topics == nil && req.SubscribedTopicNames == nil && req.SubscribedTopicRegex == nil
 }
 
 // groupRefusal is refusal without the messages that Kafka leaves out: those of errors that end when
 // the client finds the coordinator.
-func (b *Broker) groupRefusal(rc *RequestContext, err error) (code int16, message *string) {
-	code, message = b.refusal(rc, err)
+func (b *Broker) groupRefusal(rc *request.Context, err error) (code int16, message *string) {
+	code, message = b.env.Refusal(rc, err)
 	switch code {
 	case kerr.CoordinatorLoadInProgress.Code, kerr.CoordinatorNotAvailable.Code, kerr.NotCoordinator.Code:
 		message = nil

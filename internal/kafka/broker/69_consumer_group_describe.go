@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -26,12 +27,12 @@ func init() {
 	})
 }
 
-func handleConsumerGroupDescribe(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleConsumerGroupDescribe(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.ConsumerGroupDescribeRequest)
 	resp := kmsg.NewPtrConsumerGroupDescribeResponse()
 	groups := unique(req.Groups)
 	resp.Groups = make([]kmsg.ConsumerGroupDescribeResponseGroup, len(groups))
-	return resp, collect(b, ctx, rc, resp.Groups, func(i int, out *kmsg.ConsumerGroupDescribeResponseGroup) (size int64) {
+	return resp, request.Collect(b.env, ctx, rc, resp.Groups, func(i int, out *kmsg.ConsumerGroupDescribeResponseGroup) (size int64) {
 		b.describeConsumerGroup(ctx, rc, groups[i], req.IncludeAuthorizedOperations, out)
 		b.hideConsumerGroup(rc, req.IncludeAuthorizedOperations, out)
 		for j := range out.Members {
@@ -53,7 +54,7 @@ func consumerBytes(m *kmsg.ConsumerGroupDescribeResponseGroupMember) int64 {
 	return int64(n)
 }
 
-func (b *Broker) describeConsumerGroup(ctx context.Context, rc *RequestContext, id string, operations bool, out *kmsg.ConsumerGroupDescribeResponseGroup) {
+func (b *Broker) describeConsumerGroup(ctx context.Context, rc *request.Context, id string, operations bool, out *kmsg.ConsumerGroupDescribeResponseGroup) {
 	out.Default()
 	out.Group, out.Members = id, []kmsg.ConsumerGroupDescribeResponseGroupMember{}
 	may := b.guard.Permit(rc.Subject, auth.Describe, auth.Group, id)
@@ -73,7 +74,7 @@ func (b *Broker) describeConsumerGroup(ctx context.Context, rc *RequestContext, 
 	}
 	var d consumer.Description
 	if err == nil {
-		d, err = wait(b, ctx, b.cfg.RequestTimeout, func(done func(consumer.Description, error)) { b.cfg.Groups.DescribeConsumer(id, done) })
+		d, err = request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func(consumer.Description, error)) { b.cfg.Groups.DescribeConsumer(id, done) })
 	}
 	if err != nil {
 		out.ErrorCode, out.ErrorMessage = b.describeRefusal(rc, err)
@@ -83,7 +84,7 @@ func (b *Broker) describeConsumerGroup(ctx context.Context, rc *RequestContext, 
 		out.AuthorizedOperations = groupOperations
 	}
 	out.State, out.Epoch, out.AssignmentEpoch, out.AssignorName = d.State, d.Epoch, d.TargetEpoch, d.Assignor
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	for i := range d.Members {
 		m := &d.Members[i]
 		om := kmsg.NewConsumerGroupDescribeResponseGroupMember()
@@ -98,7 +99,7 @@ func (b *Broker) describeConsumerGroup(ctx context.Context, rc *RequestContext, 
 }
 
 // hideConsumerGroup refuses to describe a group with a topic that the client may not describe.
-func (b *Broker) hideConsumerGroup(rc *RequestContext, operations bool, g *kmsg.ConsumerGroupDescribeResponseGroup) {
+func (b *Broker) hideConsumerGroup(rc *request.Context, operations bool, g *kmsg.ConsumerGroupDescribeResponseGroup) {
 	if rc.Policy == nil || g.ErrorCode != 0 {
 		return
 	}
@@ -113,7 +114,7 @@ func (b *Broker) hideConsumerGroup(rc *RequestContext, operations bool, g *kmsg.
 			id := g.Group
 			*g = kmsg.NewConsumerGroupDescribeResponseGroup()
 			g.Group, g.Members = id, []kmsg.ConsumerGroupDescribeResponseGroupMember{}
-			g.ErrorCode, _ = b.refusal(rc, kerr.TopicAuthorizationFailed)
+			g.ErrorCode, _ = b.env.Refusal(rc, kerr.TopicAuthorizationFailed)
 			g.ErrorMessage = kmsg.StringPtr("The group has described topic(s) that the client is not authorized to describe.")
 			return
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -29,11 +30,11 @@ func init() {
 	})
 }
 
-func handleListConfigResources(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleListConfigResources(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.ListConfigResourcesRequest)
 	resp := req.ResponseKind().(*kmsg.ListConfigResourcesResponse)
 	if err := b.mayCluster(rc, auth.DescribeConfigs); err != nil {
-		resp.ErrorCode, _ = b.refusal(rc, err)
+		resp.ErrorCode, _ = b.env.Refusal(rc, err)
 		return resp, nil
 	}
 	if rc.Version < 1 {
@@ -43,7 +44,7 @@ func handleListConfigResources(b *Broker, ctx context.Context, rc *RequestContex
 	if len(types) == 0 {
 		types = []int8{int8(kmsg.ConfigResourceTypeTopic), int8(kmsg.ConfigResourceTypeBroker), int8(kmsg.ConfigResourceTypeGroupConfig)}
 	}
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	size := int64(0)
 	count := func(t kmsg.ConfigResourceType, names iter.Seq[string]) {
 		if slices.Contains(types, int8(t)) {
@@ -54,7 +55,7 @@ func handleListConfigResources(b *Broker, ctx context.Context, rc *RequestContex
 	}
 	count(kmsg.ConfigResourceTypeTopic, img.Topics.Keys())
 	count(kmsg.ConfigResourceTypeGroupConfig, img.GroupConfigs.Keys())
-	if err := b.reserveAnswer(ctx, rc, size); err != nil {
+	if err := b.env.ReserveAnswer(ctx, rc, size); err != nil {
 		return nil, err
 	}
 	add := func(t int8, name string) {
@@ -84,7 +85,7 @@ func handleListConfigResources(b *Broker, ctx context.Context, rc *RequestContex
 		case kmsg.ConfigResourceTypeBrokerLogger, kmsg.ConfigResourceTypeClientMetrics:
 		default:
 			resp.ConfigResources = nil
-			resp.ErrorCode, _ = b.refusal(rc, kerr.UnsupportedVersion)
+			resp.ErrorCode, _ = b.env.Refusal(rc, kerr.UnsupportedVersion)
 			return resp, nil
 		}
 	}

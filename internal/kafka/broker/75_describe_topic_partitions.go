@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -36,10 +37,10 @@ func init() {
 // max.request.partition.size.limit).
 const maxDescribedPartitions = 2000
 
-func handleDescribeTopicPartitions(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleDescribeTopicPartitions(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.DescribeTopicPartitionsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeTopicPartitionsResponse)
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	refused := b.withholdDescribed(rc, req)
 	defer func() { resp.Topics = append(resp.Topics, refused...) }()
 	if refused != nil && len(req.Topics) == 0 {
@@ -118,7 +119,7 @@ func page(img *metadata.Image, names []string, shown func(string) bool, partitio
 
 // withholdDescribed takes the topics from a request that the client may not describe, and returns
 // the answers for them. They have no topic ids, as if the topics did not exist.
-func (b *Broker) withholdDescribed(rc *RequestContext, req *kmsg.DescribeTopicPartitionsRequest) (refused []kmsg.DescribeTopicPartitionsResponseTopic) {
+func (b *Broker) withholdDescribed(rc *request.Context, req *kmsg.DescribeTopicPartitionsRequest) (refused []kmsg.DescribeTopicPartitionsResponseTopic) {
 	if rc.Policy == nil {
 		return nil
 	}
@@ -147,15 +148,15 @@ func (b *Broker) describedTopics(req *kmsg.DescribeTopicPartitionsRequest, img *
 }
 
 // failedTopic returns the answer for a topic with an error.
-func (b *Broker) failedTopic(rc *RequestContext, name string, err *kerr.Error) kmsg.DescribeTopicPartitionsResponseTopic {
+func (b *Broker) failedTopic(rc *request.Context, name string, err *kerr.Error) kmsg.DescribeTopicPartitionsResponseTopic {
 	out := kmsg.NewDescribeTopicPartitionsResponseTopic()
 	out.Topic = &name
-	out.ErrorCode, _ = b.refusal(rc, err)
+	out.ErrorCode, _ = b.env.Refusal(rc, err)
 	return out
 }
 
 // describeTopic describes the partitions [from, to) of a topic, none if from is not below to.
-func (b *Broker) describeTopic(rc *RequestContext, img *metadata.Image, t *metadata.Topic, from, to int64) kmsg.DescribeTopicPartitionsResponseTopic {
+func (b *Broker) describeTopic(rc *request.Context, img *metadata.Image, t *metadata.Topic, from, to int64) kmsg.DescribeTopicPartitionsResponseTopic {
 	out := kmsg.NewDescribeTopicPartitionsResponseTopic()
 	name := t.Name
 	out.Topic, out.TopicID, out.IsInternal = &name, t.ID, t.Internal
@@ -166,7 +167,7 @@ func (b *Broker) describeTopic(rc *RequestContext, img *metadata.Image, t *metad
 	return out
 }
 
-func (b *Broker) describePartition(rc *RequestContext, img *metadata.Image, p *metadata.Partition) kmsg.DescribeTopicPartitionsResponseTopicPartition {
+func (b *Broker) describePartition(rc *request.Context, img *metadata.Image, p *metadata.Partition) kmsg.DescribeTopicPartitionsResponseTopicPartition {
 	out := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
 	out.Partition = p.Index
 	out.LeaderID, out.LeaderEpoch = b.liveLeader(img, p.Group)
@@ -176,7 +177,7 @@ func (b *Broker) describePartition(rc *RequestContext, img *metadata.Image, p *m
 		out.LeaderID, out.Replicas, out.ISR = front, []int32{front}, []int32{front}
 		return out
 	}
-	if _, ok := rc.Mode.endpoint(img.Nodes[out.LeaderID]); !ok && out.LeaderID >= 0 {
+	if _, ok := rc.Mode.Endpoint(img.Nodes[out.LeaderID]); !ok && out.LeaderID >= 0 {
 		out.LeaderID, out.ErrorCode = -1, kerr.ListenerNotFound.Code
 	}
 	b.replicaLists(img, p, &out.Replicas, &out.ISR, &out.OfflineReplicas)

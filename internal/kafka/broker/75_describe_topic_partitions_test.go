@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 func topicsAsked(limit int32, cursor *kmsg.DescribeTopicPartitionsRequestCursor, names ...string) *kmsg.DescribeTopicPartitionsRequest {
@@ -114,7 +115,7 @@ func TestDescribeTopicPartitionsSortsOncePerImage(t *testing.T) {
 	c := newAdminCluster()
 	c.edit(func(img *metadata.Image) { c.addTopic(img, "a", 1, 1) })
 	b := c.broker(t)
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	first, second := b.describedTopics(topicsAsked(1, nil), img), b.describedTopics(topicsAsked(1, nil), img)
 	if &first[0] != &second[0] {
 		t.Error("each page has a list of its own")
@@ -148,7 +149,7 @@ func TestDescribeTopicPartitionsContent(t *testing.T) {
 			t.Errorf("partition %d: replicas %v ISR %v offline %v", i, p.Replicas, p.ISR, p.OfflineReplicas)
 		}
 	}
-	topic = callAdmin[*kmsg.DescribeTopicPartitionsResponse](t, b, 0, topicsAsked(10, nil), ListenerConfig{OneAddress: true}).Topics[0]
+	topic = callAdmin[*kmsg.DescribeTopicPartitionsResponse](t, b, 0, topicsAsked(10, nil), request.ListenerConfig{OneAddress: true}).Topics[0]
 	if p := topic.Partitions[0]; p.LeaderID != 1 || !slices.Equal(p.Replicas, []int32{1}) {
 		t.Errorf("one-address mode: %+v", p)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 	"github.com/chronik-go/chronik/internal/coord/group/share"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -28,7 +29,7 @@ func init() {
 	})
 }
 
-func handleShareGroupHeartbeat(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleShareGroupHeartbeat(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	resp, err := shareHeartbeat(b, ctx, rc, r.(*kmsg.ShareGroupHeartbeatRequest))
 	if err != nil {
 		resp = kmsg.NewPtrShareGroupHeartbeatResponse()
@@ -40,10 +41,10 @@ func handleShareGroupHeartbeat(b *Broker, ctx context.Context, rc *RequestContex
 			size += itemBytes + 4*len(t.Partitions)
 		}
 	}
-	return reserveBuilt(b, ctx, rc, resp, size)
+	return b.env.ReserveBuilt(ctx, rc, resp, size)
 }
 
-func shareHeartbeat(b *Broker, ctx context.Context, rc *RequestContext, req *kmsg.ShareGroupHeartbeatRequest) (_ *kmsg.ShareGroupHeartbeatResponse, err error) {
+func shareHeartbeat(b *Broker, ctx context.Context, rc *request.Context, req *kmsg.ShareGroupHeartbeatRequest) (_ *kmsg.ShareGroupHeartbeatResponse, err error) {
 	hidden := func(topic string) bool { return !b.guard.May(rc.Subject, auth.Describe, auth.Topic, topic) }
 	var proxied kmsg.Response
 	switch {
@@ -52,14 +53,14 @@ func shareHeartbeat(b *Broker, ctx context.Context, rc *RequestContext, req *kms
 	case req.MemberEpoch == 0:
 		proxied, err = b.shares.creatingRequest(ctx, rc, req.GroupID, req)
 	default:
-		proxied, err = b.memberRequest(ctx, rc, req.GroupID, b.cfg.RequestTimeout, req)
+		proxied, err = b.memberRequest(ctx, rc, req.GroupID, b.env.RequestTimeout, req)
 	}
 	if resp, ok := proxied.(*kmsg.ShareGroupHeartbeatResponse); ok || err != nil {
 		return resp, err
 	}
 	hb := share.Heartbeat{Group: req.GroupID, ID: req.MemberID, Epoch: req.MemberEpoch,
-		Member: share.Member{Rack: req.RackID, ClientID: clientID(rc), ClientHost: clientHost(rc), Topics: req.SubscribedTopicNames}}
-	answer, err := wait(b, ctx, b.cfg.RequestTimeout, func(done func(group.ConsumerAnswer, error)) { b.cfg.Groups.ShareHeartbeat(hb, done) })
+		Member: share.Member{Rack: req.RackID, ClientID: rc.Client(), ClientHost: rc.Host(), Topics: req.SubscribedTopicNames}}
+	answer, err := request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func(group.ConsumerAnswer, error)) { b.cfg.Groups.ShareHeartbeat(hb, done) })
 	resp := &kmsg.ShareGroupHeartbeatResponse{MemberID: &answer.Member, MemberEpoch: answer.Epoch, HeartbeatIntervalMillis: int32(answer.Interval.Milliseconds())}
 	if answer.Changed {
 		a := &kmsg.ShareGroupHeartbeatResponseAssignment{}

@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/group/share"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
@@ -26,11 +27,11 @@ func init() {
 	})
 }
 
-func handleShareGroupDescribe(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleShareGroupDescribe(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.ShareGroupDescribeRequest)
 	ids := unique(req.GroupIDs)
 	resp := &kmsg.ShareGroupDescribeResponse{Groups: make([]kmsg.ShareGroupDescribeResponseGroup, len(ids))}
-	return resp, collect(b, ctx, rc, resp.Groups, func(i int, out *kmsg.ShareGroupDescribeResponseGroup) int64 {
+	return resp, request.Collect(b.env, ctx, rc, resp.Groups, func(i int, out *kmsg.ShareGroupDescribeResponseGroup) int64 {
 		size, err := 0, describeShareGroup(b, ctx, rc, ids[i], out)
 		for _, m := range out.Members {
 			size += 2*itemBytes + len(m.MemberID) + len(m.ClientID) + lenOf(m.RackID)
@@ -45,7 +46,7 @@ func handleShareGroupDescribe(b *Broker, ctx context.Context, rc *RequestContext
 		}
 		if err != nil {
 			*out = kmsg.ShareGroupDescribeResponseGroup{}
-			out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 		}
 		out.GroupID, out.AuthorizedOperations = ids[i], math.MinInt32
 		if req.IncludeAuthorizedOperations && out.ErrorCode == 0 {
@@ -55,7 +56,7 @@ func handleShareGroupDescribe(b *Broker, ctx context.Context, rc *RequestContext
 	})
 }
 
-func describeShareGroup(b *Broker, ctx context.Context, rc *RequestContext, id string, out *kmsg.ShareGroupDescribeResponseGroup) error {
+func describeShareGroup(b *Broker, ctx context.Context, rc *request.Context, id string, out *kmsg.ShareGroupDescribeResponseGroup) error {
 	ask := &kmsg.ShareGroupDescribeRequest{Version: rc.Version, GroupIDs: []string{id}}
 	d, err := shareDescription(b, ctx, rc, id, ask, out, func(r kmsg.Response) []kmsg.ShareGroupDescribeResponseGroup {
 		return r.(*kmsg.ShareGroupDescribeResponse).Groups
@@ -68,7 +69,7 @@ func describeShareGroup(b *Broker, ctx context.Context, rc *RequestContext, id s
 		om := kmsg.ShareGroupDescribeResponseGroupMember{
 			MemberID: m.ID, RackID: m.Rack, MemberEpoch: m.Epoch, ClientID: m.ClientID, ClientHost: m.ClientHost, SubscribedTopicNames: m.Topics,
 		}
-		for _, t := range namedAssignment(b.cfg.Cluster.Image(), m.Assigned).TopicPartitions {
+		for _, t := range namedAssignment(b.env.Cluster.Image(), m.Assigned).TopicPartitions {
 			om.Assignment.TopicPartitions = append(om.Assignment.TopicPartitions, kmsg.ShareGroupDescribeResponseGroupMemberAssignmentTopicPartition(t))
 		}
 		out.Members = append(out.Members, om)
@@ -78,7 +79,7 @@ func describeShareGroup(b *Broker, ctx context.Context, rc *RequestContext, id s
 
 // shareDescription returns this node's description of a share group. If another node must be asked
 // instead, it returns nil and sets out to that node's answer. See groupFromCoordinator.
-func shareDescription[G any](b *Broker, ctx context.Context, rc *RequestContext, id string, ask kmsg.Request, out *G, groups func(kmsg.Response) []G) (*share.Description, error) {
+func shareDescription[G any](b *Broker, ctx context.Context, rc *request.Context, id string, ask kmsg.Request, out *G, groups func(kmsg.Response) []G) (*share.Description, error) {
 	may := b.guard.Permit(rc.Subject, auth.Describe, auth.Group, id)
 	if !may.Given() {
 		return nil, kerr.GroupAuthorizationFailed
@@ -93,6 +94,6 @@ func shareDescription[G any](b *Broker, ctx context.Context, rc *RequestContext,
 	if answer != nil || err != nil {
 		return nil, err
 	}
-	d, err := wait(b, ctx, b.cfg.RequestTimeout, func(done func(share.Description, error)) { b.cfg.Groups.DescribeShare(id, done) })
+	d, err := request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func(share.Description, error)) { b.cfg.Groups.DescribeShare(id, done) })
 	return &d, err
 }

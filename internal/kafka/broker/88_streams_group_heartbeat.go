@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/group/streams"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
@@ -44,20 +45,20 @@ const (
 	taskLists  = " [ s ( 4 ) ] [ s ( 4 ) ] [ s ( 4 ) ] "
 )
 
-func handleStreamsGroupHeartbeat(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleStreamsGroupHeartbeat(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	resp, err := streamsHeartbeat(b, ctx, rc, r.(*kmsg.StreamsGroupHeartbeatRequest))
 	if err != nil {
 		resp = kmsg.NewPtrStreamsGroupHeartbeatResponse()
 		resp.Status = []streams.Status{}
 		resp.ErrorCode, resp.ErrorMessage = b.groupRefusal(rc, err)
 	}
-	return reserveBuilt(b, ctx, rc, resp, builtBytes(resp))
+	return b.env.ReserveBuilt(ctx, rc, resp, builtBytes(resp))
 }
 
 // builtBytes estimates the memory of an answer with many kinds of lists, decoded and encoded.
 func builtBytes(resp kmsg.Response) int { return 4 * len(resp.AppendTo(nil)) }
 
-func streamsHeartbeat(b *Broker, ctx context.Context, rc *RequestContext, req *kmsg.StreamsGroupHeartbeatRequest) (*kmsg.StreamsGroupHeartbeatResponse, error) {
+func streamsHeartbeat(b *Broker, ctx context.Context, rc *request.Context, req *kmsg.StreamsGroupHeartbeatRequest) (*kmsg.StreamsGroupHeartbeatResponse, error) {
 	if req.Topology != nil && b.guard.Sees(rc.Subject, auth.Read, auth.Group, req.Group) { // memberRequest logs the decision.
 		if err := checkStreamsTopics(b, rc, streams.TopicsOf(req.Topology)); err != nil {
 			return nil, err
@@ -66,28 +67,28 @@ func streamsHeartbeat(b *Broker, ctx context.Context, rc *RequestContext, req *k
 			return nil, err
 		}
 	}
-	proxied, err := b.memberRequest(ctx, rc, req.Group, b.cfg.RequestTimeout, req)
+	proxied, err := b.memberRequest(ctx, rc, req.Group, b.env.RequestTimeout, req)
 	if resp, ok := proxied.(*kmsg.StreamsGroupHeartbeatResponse); ok || err != nil {
 		return resp, err
 	}
-	hb := streams.Heartbeat{StreamsGroupHeartbeatRequest: req, ClientID: clientID(rc), ClientHost: clientHost(rc)}
+	hb := streams.Heartbeat{StreamsGroupHeartbeatRequest: req, ClientID: rc.Client(), ClientHost: rc.Host()}
 	send := func(done func(streams.Answer, error)) { b.cfg.Groups.StreamsHeartbeat(hb, done) }
-	if rc.abandoned() { // Its client may have sent later ones on another connection.
+	if rc.Abandoned() { // Its client may have sent later ones on another connection.
 		return nil, group.ErrNotAvailable
 	}
-	a, err := wait(b, ctx, b.cfg.RequestTimeout, send)
+	a, err := request.Wait(b.env, ctx, b.env.RequestTimeout, send)
 	if errors.Is(err, streams.ErrUnconfirmed) {
-		reading, cancel := clock.WithTimeout(ctx, b.cfg.Clock, presentWait)
+		reading, cancel := clock.WithTimeout(ctx, b.env.Clock, request.PresentWait)
 		defer cancel()
-		if _, err := b.cfg.Controller.Read(reading); err != nil || rc.abandoned() {
+		if _, err := b.env.Controller.Read(reading); err != nil || rc.Abandoned() {
 			return nil, group.ErrNotAvailable
 		}
 		hb.Confirmed = true
-		a, err = wait(b, ctx, b.cfg.RequestTimeout, send)
+		a, err = request.Wait(b.env, ctx, b.env.RequestTimeout, send)
 	}
 	if err == nil && len(a.Create) > 0 {
 		if err := createStreamsTopics(b, ctx, rc, a.Create); err != nil {
-			b.complain("the internal topics of a streams group were not created", "group", shortName(req.Group), "error", err)
+			b.env.Complain("the internal topics of a streams group were not created", "group", request.ShortName(req.Group), "error", err)
 			i := slices.IndexFunc(a.Status, func(s streams.Status) bool { return s.StatusCode == streams.StatusMissingInternal })
 			a.Status[i].StatusDetail += fmt.Sprintf(" They were not created: %.500s", err)
 		} else {
@@ -104,16 +105,16 @@ func streamsHeartbeat(b *Broker, ctx context.Context, rc *RequestContext, req *k
 const afterCreationMillis = 100
 
 // checkStreamsTopics checks the names of a topology's topics, and that the client may know of them.
-func checkStreamsTopics(b *Broker, rc *RequestContext, topics []string) error {
+func checkStreamsTopics(b *Broker, rc *request.Context, topics []string) error {
 	for _, name := range topics {
 		if metadata.IsInternal(name) || name == metadata.MetadataTopic || controller.CheckTopicName(name) != nil {
-			return fmt.Errorf("%w: the topic name %q is reserved or not valid", streams.ErrInvalidTopology, shortName(name))
+			return fmt.Errorf("%w: the topic name %q is reserved or not valid", streams.ErrInvalidTopology, request.ShortName(name))
 		}
 	}
 	return mayDescribeAll(b, rc, topics)
 }
 
-func mayDescribeAll(b *Broker, rc *RequestContext, topics []string) error {
+func mayDescribeAll(b *Broker, rc *request.Context, topics []string) error {
 	if slices.ContainsFunc(topics, func(name string) bool { return !b.guard.May(rc.Subject, auth.Describe, auth.Topic, name) }) {
 		return kerr.TopicAuthorizationFailed
 	}
@@ -121,7 +122,7 @@ func mayDescribeAll(b *Broker, rc *RequestContext, topics []string) error {
 }
 
 // createStreamsTopics creates internal topics, if the client may create them all.
-func createStreamsTopics(b *Broker, ctx context.Context, rc *RequestContext, topics []kmsg.TopicInfo) (err error) {
+func createStreamsTopics(b *Broker, ctx context.Context, rc *request.Context, topics []kmsg.TopicInfo) (err error) {
 	if rc.FromPeer && rc.Who != nil {
 		rc.Policy = b.guard.Policy() // The client's node could not know which topics to check.
 	} else if rc.FromPeer && b.guard.HidesTopics() {
@@ -142,11 +143,11 @@ func createStreamsTopics(b *Broker, ctx context.Context, rc *RequestContext, top
 	if budget.Wait() > 0 {
 		return errMutations
 	}
-	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.AutoCreateWait)
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.cfg.AutoCreateWait)
 	defer cancel()
 	var made []string
 	var index uint64
-	for _, r := range b.cfg.Controller.CreateTopics(ctx, ask, false) {
+	for _, r := range b.env.Controller.CreateTopics(ctx, ask, false) {
 		if r.Err == nil {
 			// The heartbeats are not throttled, or the member would lose its session.
 			budget.Spend(float64(r.Partitions))

@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/group/streams"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
@@ -37,12 +38,12 @@ func init() {
 
 type describedStreams = kmsg.StreamsGroupDescribeResponseGroup
 
-func handleStreamsGroupDescribe(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleStreamsGroupDescribe(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	const notStored = 1
 	req := r.(*kmsg.StreamsGroupDescribeRequest)
 	ids := unique(req.Groups)
 	resp := &kmsg.StreamsGroupDescribeResponse{Groups: make([]describedStreams, len(ids))}
-	return resp, collect(b, ctx, rc, resp.Groups, func(i int, out *describedStreams) int64 {
+	return resp, request.Collect(b.env, ctx, rc, resp.Groups, func(i int, out *describedStreams) int64 {
 		d, err := describeStreamsGroup(b, ctx, rc, ids[i])
 		if err == nil && d.Topology != nil {
 			err = mayDescribeAll(b, rc, describedTopics(d.Topology))
@@ -66,7 +67,7 @@ func handleStreamsGroupDescribe(b *Broker, ctx context.Context, rc *RequestConte
 	})
 }
 
-func describeStreamsGroup(b *Broker, ctx context.Context, rc *RequestContext, id string) (*describedStreams, error) {
+func describeStreamsGroup(b *Broker, ctx context.Context, rc *request.Context, id string) (*describedStreams, error) {
 	may := b.guard.Permit(rc.Subject, auth.Describe, auth.Group, id)
 	if !may.Given() {
 		return nil, kerr.GroupAuthorizationFailed
@@ -81,7 +82,7 @@ func describeStreamsGroup(b *Broker, ctx context.Context, rc *RequestContext, id
 	if answer != nil || err != nil {
 		return answer, err
 	}
-	d, err := wait(b, ctx, b.cfg.RequestTimeout, func(done func(streams.Description, error)) { b.cfg.Groups.DescribeStreams(id, done) })
+	d, err := request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func(streams.Description, error)) { b.cfg.Groups.DescribeStreams(id, done) })
 	var lines []string
 	for _, s := range d.Statuses {
 		lines = append(lines, s.StatusDetail)

@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -39,15 +40,15 @@ type (
 	partitionStarts = kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition
 )
 
-func handleDescribeShareGroupOffsets(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleDescribeShareGroupOffsets(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.DescribeShareGroupOffsetsRequest)
 	resp := &kmsg.DescribeShareGroupOffsetsResponse{Groups: make([]groupStarts, len(req.Groups))}
-	return resp, collect(b, ctx, rc, resp.Groups, func(i int, out *groupStarts) (size int64) {
+	return resp, request.Collect(b.env, ctx, rc, resp.Groups, func(i int, out *groupStarts) (size int64) {
 		g := req.Groups[i]
 		_, restore := withhold[askedStarts, topicStarts](b, rc, auth.Describe, &g.Topics, func(t *askedStarts) (string, bool) { return t.Topic, true })
 		out.GroupID = g.GroupID
 		if err := describeStarts(b, ctx, rc, g, out); err != nil {
-			out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
+			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 		}
 		if out.ErrorCode != 0 {
 			return 0
@@ -62,20 +63,20 @@ func handleDescribeShareGroupOffsets(b *Broker, ctx context.Context, rc *Request
 }
 
 func withoutStarts(t *askedStarts, err error) topicStarts {
-	out, code, message := topicStarts{Topic: t.Topic}, codeOf(err), messageOf(err)
+	out, code, message := topicStarts{Topic: t.Topic}, request.CodeOf(err), request.MessageOf(err)
 	for _, p := range t.Partitions {
 		out.Partitions = append(out.Partitions, partitionStarts{Partition: p, StartOffset: -1, Lag: -1, ErrorCode: code, ErrorMessage: message})
 	}
 	return out
 }
 
-func describeStarts(b *Broker, ctx context.Context, rc *RequestContext, g kmsg.DescribeShareGroupOffsetsRequestGroup, out *groupStarts) error {
+func describeStarts(b *Broker, ctx context.Context, rc *request.Context, g kmsg.DescribeShareGroupOffsetsRequestGroup, out *groupStarts) error {
 	ask := &kmsg.DescribeShareGroupOffsetsRequest{Version: rc.Version, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{g}}
 	d, err := shareDescription(b, ctx, rc, g.GroupID, ask, out, func(r kmsg.Response) []groupStarts { return r.(*kmsg.DescribeShareGroupOffsetsResponse).Groups })
 	if d == nil || err != nil && !errors.Is(err, group.ErrGroupNotFound) && !errors.Is(err, group.ErrInvalidGroupID) {
 		return err
 	}
-	img, all, listed := b.cfg.Cluster.Image(), g.Topics == nil, map[[16]byte]bool{}
+	img, all, listed := b.env.Cluster.Image(), g.Topics == nil, map[[16]byte]bool{}
 	for _, t := range d.Topics {
 		if listed[t.ID] = !t.Deleting; all && !t.Deleting && img.TopicsByID.At(t.ID) != nil {
 			asked := askedStarts{Topic: t.Name}
@@ -92,7 +93,7 @@ func describeStarts(b *Broker, ctx context.Context, rc *RequestContext, g kmsg.D
 		if t := img.Topics.At(asked.Topic); t != nil {
 			starts.TopicID = t.ID
 			for i, index := range asked.Partitions {
-				if p, k := findPartition(t, index); k == nil && listed[t.ID] {
+				if p, k := request.FindPartition(t, index); k == nil && listed[t.ID] {
 					call.Items, into = append(call.Items, proxy.ShareItem{RaftGroup: p.Group}), append(into, &starts.Partitions[i])
 				}
 			}
@@ -102,7 +103,7 @@ func describeStarts(b *Broker, ctx context.Context, rc *RequestContext, g kmsg.D
 	for i, r := range b.shares.askLeaders(ctx, &call) {
 		p := into[i]
 		p.StartOffset, p.Lag, p.LeaderEpoch = r.Start, r.Lag, r.Epoch
-		p.ErrorCode, p.ErrorMessage = b.refusal(rc, kerr.ErrorForCode(r.Code))
+		p.ErrorCode, p.ErrorMessage = b.env.Refusal(rc, kerr.ErrorForCode(r.Code))
 		if limit := r.Limit.String(); limit != "" {
 			p.UnknownTags.Set(adminapi.QueueLimitTag, []byte(limit))
 		}

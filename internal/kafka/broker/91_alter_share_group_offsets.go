@@ -9,6 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
@@ -26,9 +27,9 @@ func init() {
 	})
 }
 
-func handleAlterShareGroupOffsets(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleAlterShareGroupOffsets(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.AlterShareGroupOffsetsRequest)
-	if rc.abandoned() {
+	if rc.Abandoned() {
 		return nil, errAbandoned
 	}
 	_, restore := withhold[kmsg.AlterShareGroupOffsetsRequestTopic, kmsg.AlterShareGroupOffsetsResponseTopic](b, rc, auth.Read, &req.Topics,
@@ -41,7 +42,7 @@ func handleAlterShareGroupOffsets(b *Broker, ctx context.Context, rc *RequestCon
 		resp.Topics, err = alterStarts(b, ctx, rc, req)
 	}
 	if err != nil {
-		resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
+		resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 	}
 	if resp.ErrorCode == 0 {
 		restore(&resp.Topics, func(t *kmsg.AlterShareGroupOffsetsRequestTopic) kmsg.AlterShareGroupOffsetsResponseTopic {
@@ -59,8 +60,8 @@ func notAltered(t *kmsg.AlterShareGroupOffsetsRequestTopic, k *kerr.Error) kmsg.
 	return out
 }
 
-func alterStarts(b *Broker, ctx context.Context, rc *RequestContext, req *kmsg.AlterShareGroupOffsetsRequest) (topics []kmsg.AlterShareGroupOffsetsResponseTopic, _ error) {
-	img := b.cfg.Cluster.Image()
+func alterStarts(b *Broker, ctx context.Context, rc *request.Context, req *kmsg.AlterShareGroupOffsetsRequest) (topics []kmsg.AlterShareGroupOffsetsResponseTopic, _ error) {
+	img := b.env.Cluster.Image()
 	var changes []group.ShareChange
 	places := map[consumer.Partition]int{} // in changes; the last mention of a partition counts
 	into := map[*kmsg.AlterShareGroupOffsetsResponseTopicPartition]int{}
@@ -69,7 +70,7 @@ func alterStarts(b *Broker, ctx context.Context, rc *RequestContext, req *kmsg.A
 		if t := img.Topics.At(asked.Topic); t != nil {
 			out.TopicID = t.ID
 			for i, p := range asked.Partitions {
-				if _, k := findPartition(t, p.Partition); k == nil {
+				if _, k := request.FindPartition(t, p.Partition); k == nil {
 					key := consumer.Partition{Topic: t.ID, Index: p.Partition}
 					if _, known := places[key]; !known {
 						places[key] = len(changes)
@@ -81,12 +82,12 @@ func alterStarts(b *Broker, ctx context.Context, rc *RequestContext, req *kmsg.A
 		}
 		topics = append(topics, out)
 	}
-	each, err := wait(b, ctx, b.cfg.RequestTimeout, func(done func([]error, error)) { b.cfg.Groups.AlterShareOffsets(req.GroupID, changes, done) })
+	each, err := request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func([]error, error)) { b.cfg.Groups.AlterShareOffsets(req.GroupID, changes, done) })
 	if err != nil {
 		return nil, err
 	}
 	for p, i := range into {
-		p.ErrorCode, p.ErrorMessage = b.refusal(rc, each[i])
+		p.ErrorCode, p.ErrorMessage = b.env.Refusal(rc, each[i])
 	}
 	return topics, nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/coord/group/share"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -24,14 +25,14 @@ func init() {
 	})
 }
 
-func handleDeleteShareGroupOffsets(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleDeleteShareGroupOffsets(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.DeleteShareGroupOffsetsRequest)
 	_, restore := withhold[kmsg.DeleteShareGroupOffsetsRequestTopic, kmsg.DeleteShareGroupOffsetsResponseTopic](b, rc, auth.Read, &req.Topics,
 		func(t *kmsg.DeleteShareGroupOffsetsRequestTopic) (string, bool) { return t.Topic, true })
 	resp, err := deleteStarts(b, ctx, rc, req)
 	if err != nil {
 		resp = kmsg.NewPtrDeleteShareGroupOffsetsResponse()
-		resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
+		resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 	}
 	if k := kerr.TopicAuthorizationFailed; resp.ErrorCode == 0 {
 		restore(&resp.Topics, func(t *kmsg.DeleteShareGroupOffsetsRequestTopic) kmsg.DeleteShareGroupOffsetsResponseTopic {
@@ -41,12 +42,12 @@ func handleDeleteShareGroupOffsets(b *Broker, ctx context.Context, rc *RequestCo
 	return resp, nil
 }
 
-func deleteStarts(b *Broker, ctx context.Context, rc *RequestContext, req *kmsg.DeleteShareGroupOffsetsRequest) (*kmsg.DeleteShareGroupOffsetsResponse, error) {
+func deleteStarts(b *Broker, ctx context.Context, rc *request.Context, req *kmsg.DeleteShareGroupOffsetsRequest) (*kmsg.DeleteShareGroupOffsetsResponse, error) {
 	may := b.guard.Permit(rc.Subject, auth.Delete, auth.Group, req.GroupID)
 	if !may.Given() {
 		return nil, kerr.GroupAuthorizationFailed
 	}
-	proxied, err := b.fromCoordinator(ctx, rc, may, req.GroupID, b.cfg.RequestTimeout, req)
+	proxied, err := b.fromCoordinator(ctx, rc, may, req.GroupID, b.env.RequestTimeout, req)
 	if resp, ok := proxied.(*kmsg.DeleteShareGroupOffsetsResponse); ok || err != nil {
 		return resp, err
 	}
@@ -54,7 +55,7 @@ func deleteStarts(b *Broker, ctx context.Context, rc *RequestContext, req *kmsg.
 	for _, t := range req.Topics {
 		names[t.Topic] = true
 	}
-	deleted, err := wait(b, ctx, b.cfg.RequestTimeout, func(done func([]share.Topic, error)) { b.cfg.Groups.DeleteShareOffsets(req.GroupID, names, done) })
+	deleted, err := request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func([]share.Topic, error)) { b.cfg.Groups.DeleteShareOffsets(req.GroupID, names, done) })
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +67,7 @@ func deleteStarts(b *Broker, ctx context.Context, rc *RequestContext, req *kmsg.
 		id, ok := ids[t.Topic]
 		out := kmsg.DeleteShareGroupOffsetsResponseTopic{Topic: t.Topic, TopicID: id}
 		if !ok {
-			out.ErrorCode, out.ErrorMessage = b.refusal(rc, coded(kerr.UnknownTopicOrPartition, "the group has no offsets of this topic"))
+			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, request.Coded(kerr.UnknownTopicOrPartition, "the group has no offsets of this topic"))
 		}
 		resp.Topics = append(resp.Topics, out)
 	}

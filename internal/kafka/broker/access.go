@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // Package access decides what a client may do. This file has the permissions that APIs declare, and
@@ -34,26 +35,26 @@ func (a *api) checkAccess(p *auth.Policy) error {
 var free = []need{}
 
 // mayCluster returns the error for a client that may not do something to the cluster, or nil.
-func (b *Broker) mayCluster(rc *RequestContext, op auth.Operation) error {
+func (b *Broker) mayCluster(rc *request.Context, op auth.Operation) error {
 	_, err := b.permitCluster(rc, op)
 	return err
 }
 
 // permitCluster is like mayCluster, for requests that may be forwarded to another node: it also
 // returns the permit for that.
-func (b *Broker) permitCluster(rc *RequestContext, op auth.Operation) (access.Permit, error) {
+func (b *Broker) permitCluster(rc *request.Context, op auth.Operation) (access.Permit, error) {
 	if may := b.guard.Permit(rc.Subject, op, auth.Cluster, auth.ClusterName); may.Given() {
 		return may, nil
 	}
 	if rc.Policy.AllowUncovered && op != auth.Describe && op != auth.DescribeConfigs {
-		return access.Permit{}, coded(kerr.ClusterAuthorizationFailed, fmt.Sprintf("Only super users, and users with an ACL that allows %s on the cluster, may do this.", op))
+		return access.Permit{}, request.Coded(kerr.ClusterAuthorizationFailed, fmt.Sprintf("Only super users, and users with an ACL that allows %s on the cluster, may do this.", op))
 	}
 	return access.Permit{}, kerr.ClusterAuthorizationFailed
 }
 
 // clusterOperationBits is operationBits for the cluster. It is empty for a client that may not
 // describe the cluster.
-func (b *Broker) clusterOperationBits(rc *RequestContext) int32 {
+func (b *Broker) clusterOperationBits(rc *request.Context) int32 {
 	if !b.guard.May(rc.Subject, auth.Describe, auth.Cluster, auth.ClusterName) {
 		return 0
 	}
@@ -61,11 +62,11 @@ func (b *Broker) clusterOperationBits(rc *RequestContext) int32 {
 }
 
 // errTopicAccess has the message of Kafka's controller.
-var errTopicAccess = coded(kerr.TopicAuthorizationFailed, "Authorization failed.")
+var errTopicAccess = request.Coded(kerr.TopicAuthorizationFailed, "Authorization failed.")
 
 // mayConfigs returns the error for a client that may not do something to the configs of a resource,
 // or nil. Those of brokers belong to the cluster.
-func (b *Broker) mayConfigs(rc *RequestContext, op auth.Operation, kind kmsg.ConfigResourceType, name string) error {
+func (b *Broker) mayConfigs(rc *request.Context, op auth.Operation, kind kmsg.ConfigResourceType, name string) error {
 	switch {
 	case kind == kmsg.ConfigResourceTypeTopic && !b.guard.May(rc.Subject, op, auth.Topic, name):
 		return kerr.TopicAuthorizationFailed
@@ -88,14 +89,14 @@ func withheldFor(img *metadata.Image, byID bool, name string, id [16]byte) *kerr
 // withhold removes the topics that the client may not use from a request (access.Withhold). restore
 // inserts a refusal for each removed topic into the answer, which must have one element for each
 // remaining topic, in order.
-func withhold[Q, A any](b *Broker, rc *RequestContext, op auth.Operation, topics *[]Q, name func(*Q) (name string, known bool)) (left access.Permit, restore func(answers *[]A, refuse func(*Q) A)) {
+func withhold[Q, A any](b *Broker, rc *request.Context, op auth.Operation, topics *[]Q, name func(*Q) (name string, known bool)) (left access.Permit, restore func(answers *[]A, refuse func(*Q) A)) {
 	all := *topics
 	left, refused := access.Withhold(b.guard, rc.Subject, op, topics, name)
 	if refused == nil {
 		return left, func(*[]A, func(*Q) A) {}
 	}
 	return left, func(answers *[]A, refuse func(*Q) A) {
-		b.metrics.refusal(rc.Key, kerr.TopicAuthorizationFailed)
+		b.env.CountRefusal(rc.Key, kerr.TopicAuthorizationFailed)
 		out := make([]A, 0, len(all))
 		rest := *answers
 		for i := range all {
@@ -115,11 +116,11 @@ func withhold[Q, A any](b *Broker, rc *RequestContext, op auth.Operation, topics
 func (b *Broker) Guard() *access.Guard { return b.guard }
 
 // errMutations refuses a change of topics.
-var errMutations = coded(kerr.ThrottlingQuotaExceeded, "The throttling quota has been exceeded.")
+var errMutations = request.Coded(kerr.ThrottlingQuotaExceeded, "The throttling quota has been exceeded.")
 
 // mayMutate returns errMutations if the client has used up its quota for the creation and deletion
 // of partitions. Versions below strict do not know that error: their clients wait after the change.
-func mayMutate(rc *RequestContext, strict int16) error {
+func mayMutate(rc *request.Context, strict int16) error {
 	if rc.Version >= strict && rc.Quota.Exhausted(quota.MutationRate) {
 		return errMutations
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // This file checks changes of the configs that decide who may do what.
@@ -23,7 +24,7 @@ func (b *Broker) accessAfter(img *metadata.Image, a alteration) (access.Settings
 	if err != nil {
 		return access.Settings{}, err
 	}
-	next, self := *img, b.cfg.Cluster.NodeID()
+	next, self := *img, b.env.Cluster.NodeID()
 	next.BrokerConfigs = map[int32]map[string]string{-1: set, self: img.BrokerConfigs[self]}
 	return b.guard.Settings(&next), nil
 }
@@ -41,7 +42,7 @@ func (b *Broker) keepingAccessConfigs(ctx context.Context, a alteration) (altera
 	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" || !a.replace {
 		return a, nil
 	}
-	img, err := b.cfg.Controller.Read(ctx) // This node's own image may lack a config that must go.
+	img, err := b.env.Controller.Read(ctx) // This node's own image may lack a config that must go.
 	if err != nil {
 		return a, err
 	}
@@ -76,7 +77,7 @@ func (a alteration) withoutAccessConfigs() alteration {
 // checkLockOut refuses two kinds of changes to the authorization configs. While ACLs are enforced,
 // it refuses any change by a client that is not a super user, because the client could make itself
 // one. It also refuses a change that the client could not take back afterwards.
-func (b *Broker) checkLockOut(rc *RequestContext, img *metadata.Image, a alteration) error {
+func (b *Broker) checkLockOut(rc *request.Context, img *metadata.Image, a alteration) error {
 	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" || rc.Who == nil {
 		return nil
 	}
@@ -93,7 +94,7 @@ func (b *Broker) checkLockOut(rc *RequestContext, img *metadata.Image, a alterat
 	if s, err := b.accessAfter(img, a); err != nil {
 		return err
 	} else if s.Mode == config.AuthorizerEnforce && !s.SuperUsers()[rc.Who.Principal] {
-		return coded(kerr.InvalidRequest, fmt.Sprintf("ACLs can be enforced only by a super user, and %s would be none. "+
+		return request.Coded(kerr.InvalidRequest, fmt.Sprintf("ACLs can be enforced only by a super user, and %s would be none. "+
 			"Log in as a user in super.users, or add this one.", rc.Who.Principal))
 	}
 	return nil

@@ -19,6 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // allow adds an ACL for a user on all resources of a type that begin with a prefix.
@@ -33,7 +34,7 @@ func (f *fleet) allow(user string, op auth.Operation, kind auth.ResourceType, pr
 func TestEveryAPINamesWhatAClientNeeds(t *testing.T) {
 	for a := range served() {
 		if a.access == nil {
-			t.Errorf("%s (%d) does not say who may use it: set access, and check it in the handler", apiName(a.key), a.key)
+			t.Errorf("%s (%d) does not say who may use it: set access, and check it in the handler", request.APIName(a.key), a.key)
 		}
 	}
 }
@@ -214,7 +215,7 @@ func BenchmarkPermissionOfAConnection(b *testing.B) {
 	})
 	br := f.nodes[1].b
 	for _, policy := range []*auth.Policy{nil, br.guard.Policy()} {
-		rc := &RequestContext{Subject: access.Subject{Who: access.NewCaller("User:a", "127.0.0.1"), Policy: policy}}
+		rc := &request.Context{Subject: access.Subject{Who: access.NewCaller("User:a", "127.0.0.1"), Policy: policy}}
 		b.Run(fmt.Sprint("enforced=", policy != nil), func(b *testing.B) {
 			for b.Loop() {
 				if !br.guard.May(rc.Subject, auth.Write, auth.Topic, "topic-77") {

@@ -11,13 +11,14 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // This file has the code that the APIs of ACLs and users share. ACLs can be described and changed
 // while they are enforced or on trial.
 
 // errNoAuthorizer refuses every ACL that should be created or deleted while ACLs are off.
-var errNoAuthorizer = coded(kerr.SecurityDisabled, "No Authorizer is configured.")
+var errNoAuthorizer = request.Coded(kerr.SecurityDisabled, "No Authorizer is configured.")
 
 // errUnknownACL closes the connection, as Kafka does.
 var errUnknownACL = errors.New("a request about ACLs has an element of the type 0, which means unknown")
@@ -29,7 +30,7 @@ func knownACL(resource, pattern, operation, permission int8) bool {
 }
 
 // mayChangeACLs returns the error for a client that wants to change ACLs, or nil.
-func (b *Broker) mayChangeACLs(rc *RequestContext) error {
+func (b *Broker) mayChangeACLs(rc *request.Context) error {
 	if rc.Policy == nil {
 		return errNoAuthorizer
 	}
@@ -37,16 +38,16 @@ func (b *Broker) mayChangeACLs(rc *RequestContext) error {
 }
 
 // refuseToGovern logs and returns a refusal for a rule that is no ACL.
-func (b *Broker) refuseToGovern(rc *RequestContext, op auth.Operation, rule string) error {
+func (b *Broker) refuseToGovern(rc *request.Context, op auth.Operation, rule string) error {
 	b.cfg.Audit.Refused(auth.Attempt{Principal: rc.Who.Principal, Host: rc.Who.Host, Operation: op.String(), Resource: auth.Cluster.String(), Name: auth.ClusterName},
 		false, func() string { return rule })
-	return coded(kerr.ClusterAuthorizationFailed, rule)
+	return request.Coded(kerr.ClusterAuthorizationFailed, rule)
 }
 
 // mayChangeUsers returns a function with the error for a change of a user's credentials, or nil. A
 // client that sets the password of a super user can log in as that user, so only super users may do
 // it. The configs that a node was started with can make a user a super user on that node only.
-func (b *Broker) mayChangeUsers(ctx context.Context, rc *RequestContext) func(user string) error {
+func (b *Broker) mayChangeUsers(ctx context.Context, rc *request.Context) func(user string) error {
 	if err := b.mayCluster(rc, auth.Alter); err != nil {
 		return func(string) error { return err }
 	}
@@ -55,7 +56,7 @@ func (b *Broker) mayChangeUsers(ctx context.Context, rc *RequestContext) func(us
 		return func(string) error { return nil }
 	}
 	super := map[auth.Principal]bool{}
-	nodes, silent := b.configOfNodes(ctx, b.cfg.Cluster.Image(), config.SuperUsers)
+	nodes, silent := b.configOfNodes(ctx, b.env.Cluster.Image(), config.SuperUsers)
 	for _, values := range nodes {
 		for _, list := range values {
 			maps.Copy(super, auth.ParseSuperUsers(list))
@@ -73,7 +74,7 @@ func (b *Broker) mayChangeUsers(ctx context.Context, rc *RequestContext) func(us
 // configsVisible at most. From then on every request is decided by it, wherever the client is
 // connected.
 func (b *Broker) changeSecurity(ctx context.Context, change func(context.Context) []controller.SecurityResult) []controller.SecurityResult {
-	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.env.RequestTimeout)
 	defer cancel()
 	results := change(ctx)
 	var index uint64
@@ -83,7 +84,7 @@ func (b *Broker) changeSecurity(ctx context.Context, change func(context.Context
 		}
 	}
 	if index > 0 {
-		ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, configsVisible)
+		ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, configsVisible)
 		defer cancel()
 		b.awaitImages(ctx, index)
 	}

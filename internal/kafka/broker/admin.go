@@ -2,12 +2,10 @@ package broker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
-	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
 
@@ -23,15 +21,15 @@ const maxAdminWait = 5 * time.Minute
 func (b *Broker) adminContext(ctx context.Context, millis int32) (context.Context, context.CancelFunc) {
 	d := time.Duration(millis) * time.Millisecond * 4 / 5
 	if millis <= 0 {
-		d = b.cfg.RequestTimeout
+		d = b.env.RequestTimeout
 	}
-	return clock.WithTimeout(ctx, b.cfg.Clock, min(d, maxAdminWait))
+	return clock.WithTimeout(ctx, b.env.Clock, min(d, maxAdminWait))
 }
 
 // awaitTopics is AwaitTopics for an answer that comes in any case.
 func (b *Broker) awaitTopics(ctx context.Context, index uint64, topics []string) {
 	if ready, err := b.topicsReady(ctx, index, topics); err != nil {
-		b.log.Warn("topics were created, but not every leader or node was ready in time", "topics", len(topics), "ready", ready, "index", index, "error", err)
+		b.env.Logger.Warn("topics were created, but not every leader or node was ready in time", "topics", len(topics), "ready", ready, "index", index, "error", err)
 	}
 }
 
@@ -53,16 +51,16 @@ func (b *Broker) topicsReady(ctx context.Context, index uint64, topics []string)
 	// A partition that had a leader is not checked again. With thousands of topics every change
 	// would cost a check of all partitions.
 	topic, part := 0, 0
-	err = b.cfg.Cluster.Await(ctx, func() bool {
-		img := b.cfg.Cluster.Image()
+	err = b.env.Cluster.Await(ctx, func() bool {
+		img := b.env.Cluster.Image()
 		if !b.imagesAt(img, index) {
 			return false
 		}
 		for ; topic < len(topics); topic, part = topic+1, 0 {
 			t := img.Topics.At(topics[topic])
 			for ; t != nil && part < len(t.Partitions); part++ {
-				leader, _ := b.cfg.Cluster.Leader(t.Partitions[part].Group)
-				if leader < 0 || !b.cfg.Cluster.Live(leader) {
+				leader, _ := b.env.Cluster.Leader(t.Partitions[part].Group)
+				if leader < 0 || !b.env.Cluster.Live(leader) {
 					return false
 				}
 			}
@@ -78,7 +76,7 @@ func (b *Broker) imagesAt(img *metadata.Image, index uint64) bool {
 		return false
 	}
 	for id := range img.Nodes {
-		if b.cfg.Cluster.Live(id) && b.cfg.Cluster.ImageIndex(id) < index {
+		if b.env.Cluster.Live(id) && b.env.Cluster.ImageIndex(id) < index {
 			return false
 		}
 	}
@@ -87,18 +85,8 @@ func (b *Broker) imagesAt(img *metadata.Image, index uint64) bool {
 
 // awaitImages waits until the images of all live nodes have reached index, or until ctx ends.
 func (b *Broker) awaitImages(ctx context.Context, index uint64) {
-	err := b.cfg.Cluster.Await(ctx, func() bool { return b.imagesAt(b.cfg.Cluster.Image(), index) })
+	err := b.env.Cluster.Await(ctx, func() bool { return b.imagesAt(b.env.Cluster.Image(), index) })
 	if err != nil {
-		b.log.Warn("a metadata change has not reached every live node in time", "index", index, "error", err)
+		b.env.Logger.Warn("a metadata change has not reached every live node in time", "index", index, "error", err)
 	}
-}
-
-var errShortResult = errors.New("the controller did not answer for every item of the request")
-
-// resultAt returns the result of topic i, or its error.
-func resultAt(results []controller.TopicResult, i int) (controller.TopicResult, error) {
-	if i >= len(results) {
-		return controller.TopicResult{}, errShortResult
-	}
-	return results[i], results[i].Err
 }

@@ -67,7 +67,7 @@ func TestOffsetFetchIsBounded(t *testing.T) {
 	if r := ask[*kmsg.OffsetFetchResponse](c, 8, all); len(r.Groups[0].Topics) != 40 {
 		t.Errorf("%d topics", len(r.Groups[0].Topics))
 	}
-	until(t, "all bytes are given back", func() bool { return b.answers.InUse() == 0 }) // when the answer has been sent, which may be after it was read
+	until(t, "all bytes are given back", func() bool { return b.env.Answers.InUse() == 0 }) // when the answer has been sent, which may be after it was read
 }
 
 // A group that is named a thousand times is described once, so that the answer does not grow.
@@ -105,5 +105,5 @@ func TestDescribeConfigsIsBounded(t *testing.T) {
 	if r := ask[*kmsg.DescribeConfigsResponse](f.nodes[1].dial(t), 4, of(3)); len(r.Resources) != 3 || len(r.Resources[2].Configs) < 50 {
 		t.Errorf("%+v", r)
 	}
-	until(t, "all bytes are given back", func() bool { return f.nodes[1].b.answers.InUse() == 0 })
+	until(t, "all bytes are given back", func() bool { return f.nodes[1].b.env.Answers.InUse() == 0 })
 }

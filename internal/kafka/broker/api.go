@@ -7,17 +7,18 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
 // Handler answers one request on the connection's writer goroutine. It may wait, bounded by ctx and
 // by the request's own timeout. It returns nil, nil when the request gets no answer, and an error
 // only to close the connection.
-type Handler func(b *Broker, ctx context.Context, rc *RequestContext, req kmsg.Request) (kmsg.Response, error)
+type Handler func(b *Broker, ctx context.Context, rc *request.Context, req kmsg.Request) (kmsg.Response, error)
 
 // Starter is the first stage of an API whose requests must take effect in order. It runs on the
 // connection's reader goroutine, and may wait only for capacity. It returns the second stage.
-type Starter func(b *Broker, ctx context.Context, rc *RequestContext, req kmsg.Request) (finish func(ctx context.Context) (kmsg.Response, error), err error)
+type Starter func(c *conn, ctx context.Context, rc *request.Context, req kmsg.Request) (finish func(ctx context.Context) (kmsg.Response, error), err error)
 
 // api is one of Kafka's APIs as this broker serves it. The file named by its key has all that is
 // particular to it, and calls serve.
@@ -41,7 +42,7 @@ type api struct {
 	start  Starter
 	// quick says that the answer waits for nothing, so that internal/kafka/server needs no other
 	// goroutine for it. nil means that it may wait.
-	quick func(rc *RequestContext, req kmsg.Request) bool
+	quick func(rc *request.Context, req kmsg.Request) bool
 
 	// request is the shape of the requests, which are checked before they are decoded.
 	request *wire.Shape
@@ -90,6 +91,9 @@ func lookupAPI(key, version int16) *api {
 	return a
 }
 
+// answerShape returns the shape of the answers of an API that nodes ask each other for.
+func answerShape(key int16) *wire.Shape { return apis[key].answer }
+
 // answeredHere is the quick of an API that this node answers by itself. Only in one-address mode
 // may it have to ask another node.
-func answeredHere(rc *RequestContext, _ kmsg.Request) bool { return !rc.Mode.OneAddress }
+func answeredHere(rc *request.Context, _ kmsg.Request) bool { return !rc.Mode.OneAddress }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"sync/atomic"
 	"time"
 
@@ -24,17 +23,8 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
-
-// ListenerConfig says how the clients of one listener see the cluster.
-type ListenerConfig struct {
-	name string // set by Connect; empty stands for metadata.PlaintextListener
-	// OneAddress is for clients that reach the cluster through one load balancer or tunnel, at
-	// Host:Port (one_address.go).
-	OneAddress bool
-	Host       string
-	Port       int32 // 0 means the port that the listener is bound to
-}
 
 // Storage is what a Broker knows of the places that hold its node's records.
 type Storage struct {
@@ -52,9 +42,9 @@ type Storage struct {
 
 // Config configures a Broker. Partitions, Controller, Cluster and Forwarder are required.
 type Config struct {
-	Partitions Partitions
-	Controller Controller
-	Cluster    Cluster
+	Partitions request.Partitions
+	Controller request.Controller
+	Cluster    request.Cluster
 	Forwarder  Forwarder
 	Clock      clock.Clock
 	Logger     *slog.Logger
@@ -85,8 +75,8 @@ type Config struct {
 	Directories *controller.Directories
 	Elections
 	// Listeners has the listeners by the name that the server gives Connect. One that is missing
-	// has the zero ListenerConfig.
-	Listeners map[string]ListenerConfig
+	// has the zero request.ListenerConfig.
+	Listeners map[string]request.ListenerConfig
 
 	// RackAware lets a consumer that names its rack read from a replica in that rack (nearest.go).
 	RackAware bool
@@ -140,45 +130,15 @@ type Config struct {
 	ProduceBytes, ForwardBytes int
 }
 
-// RequestContext is a handler's information about a request besides its body.
-type RequestContext struct {
-	Key, Version int16
-	ClientID     *string
-	// Mode is the configuration of the client's listener.
-	Mode   ListenerConfig
-	Remote net.Addr
-	// FromPeer says that another node asks on behalf of a client. This node must answer without
-	// asking a third one.
-	FromPeer bool
-	peer     int32 // that node
-	// Received is when the last byte of the request arrived.
-	Received time.Time
-	// Subject has the requesting client and its permissions.
-	access.Subject
-	// Session is that of the client's connection to this node. It is nil if another node asks.
-	Session *access.Session
-	// Quota counts the request against the client's quotas.
-	Quota access.Meter
-
-	clientHost string // the client's address as the asking node gave it; empty if the client is connected to this node
-	conn       *conn  // the client's connection to this node; nil if another node asks
-	held       int64  // bytes of answerMemory that the answer holds
-
-	memory int64 // the bytes that the request holds, with its frame
-
-	unanswered bool // the connection ends without an answer (leaveUnanswered)
-}
-
 // Broker answers Kafka requests. It is safe for concurrent use by many connections.
 type Broker struct {
 	cfg     Config
-	log     *slog.Logger
+	env     *request.Env
 	metrics *metrics
 
 	draining    drainState
 	sessions    *sessionCache
 	producerIDs producerIDs
-	complaints  complaints
 	missing     missingLeaders
 	refusals    refusals
 	fromImage
@@ -187,26 +147,29 @@ type Broker struct {
 	waiting atomic.Int64 // the bytes of the requests in awaitQuota
 
 	// Forwarding to other nodes.
-	connIDs       atomic.Uint64 // starts at a random number, so that other nodes can tell this process from the one before it
-	incarnations  proxy.Incarnations
-	leaderChanges proxy.LeaderChanges // while one is recent, requests are forwarded to the new leader
-	leaderless    proxy.LeaderChanges // while one is recent, produced batches wait for the partition's next leader
-	proxied       proxiedRequests
-	forwarded     *proxy.Receiver
-	txnCalls      *transactionCalls
+	connIDs      atomic.Uint64 // starts at a random number, so that other nodes can tell this process from the one before it
+	incarnations proxy.Incarnations
+	leaderless   proxy.LeaderChanges // while one is recent, produced batches wait for the partition's next leader
+	sizes        fetchSizes
+	forwarded    *proxy.Receiver
+	txnCalls     *transactionCalls
 
 	// Limits of the bytes that requests hold.
 	inFlight  *capacity.Adaptive // produced batches, by Raft group
 	streams   *capacity.Adaptive // those of them that are forwarded, by node
 	fetchHeld *capacity.Limit    // buffers under Fetch responses
 	decoded   *capacity.Limit    // large requests
-	answerLimits
+
+	// Limits of the number of requests.
+	lists     *capacity.Limit // lists that wait for a quorum (listHere)
+	matches   *capacity.Limit // lists that are matched with a pattern
+	elections *capacity.Limit // elections of all partitions
 }
 
 // fromImage has values that are computed once for each image.
 type fromImage struct {
-	front      perImage[int32]    // see frontNode
-	topicNames perImage[[]string] // see sortedTopics
+	front      request.PerImage[int32]    // see frontNode
+	topicNames request.PerImage[[]string] // see sortedTopics
 }
 
 // New checks cfg, sets defaults and registers metrics.
@@ -215,38 +178,42 @@ func New(cfg Config) (*Broker, error) {
 		return nil, errors.New("broker: Partitions, Controller, Cluster and Forwarder are required")
 	}
 	setDefaults(&cfg)
-	m, err := newMetrics(cfg.Registerer)
-	if err != nil {
-		return nil, err
-	}
 	b := &Broker{
-		cfg: cfg, log: cfg.Logger, metrics: m,
+		cfg:         cfg,
 		draining:    drainState{ch: make(chan struct{})},
-		sessions:    newSessionCache(cfg.Clock, cfg.FetchSessions, cfg.FetchSessionPartitions, m),
 		producerIDs: newProducerIDs(),
 
-		leaderChanges: proxy.LeaderChanges{Clock: cfg.Clock, Age: cfg.LeaderChangeAge},
-		leaderless:    proxy.LeaderChanges{Clock: cfg.Clock, Age: cfg.LeaderWait, Lapse: failuresLapse},
-		forwarded:     proxy.NewReceiver(cfg.Clock),
-		txnCalls:      newTransactionCalls(cfg.Clock),
+		leaderless: proxy.LeaderChanges{Clock: cfg.Clock, Age: cfg.LeaderWait, Lapse: failuresLapse},
+		forwarded:  proxy.NewReceiver(cfg.Clock),
+		txnCalls:   newTransactionCalls(cfg.Clock),
 
 		inFlight:  capacity.NewAdaptive(cfg.Clock, startBytes, leastBytes, int64(cfg.ProduceBytes)),
 		streams:   capacity.NewAdaptive(cfg.Clock, int64(cfg.ForwardBytes), int64(cfg.ForwardBytes), int64(cfg.ForwardBytes)),
 		fetchHeld: capacity.NewLimit(cfg.Clock, int64(cfg.FetchHeldBytes)),
 		decoded:   capacity.NewLimit(cfg.Clock, int64(cfg.DecodedBytes)),
-		answerLimits: answerLimits{
-			answers:   capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes-cfg.AnswerBytes/4)),
-			lists:     capacity.NewLimit(cfg.Clock, maxLists),
-			matches:   capacity.NewLimit(cfg.Clock, maxMatches),
-			elections: capacity.NewLimit(cfg.Clock, maxElections),
-			built:     capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes/4)),
-		},
-		proxied: proxiedRequests{answers: capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes/4))},
+		lists:     capacity.NewLimit(cfg.Clock, maxLists),
+		matches:   capacity.NewLimit(cfg.Clock, maxMatches),
+		elections: capacity.NewLimit(cfg.Clock, maxElections),
 	}
 	b.guard = access.New(access.Config{
 		Clock: cfg.Clock, Logger: cfg.Logger, Audit: cfg.Audit, Image: b.image, ConfigLayers: b.configLayers,
 		Tokens: cfg.Tokens, Confirm: cfg.Confirm, PermissionAge: cfg.PermissionAge, Draining: b.draining.ch,
 	})
+	var err error
+	b.env, err = request.NewEnv(request.Config{
+		Partitions: cfg.Partitions, Controller: cfg.Controller, Cluster: cfg.Cluster, Forwarder: cfg.Forwarder,
+		Guard: b.guard, Clock: cfg.Clock, Logger: cfg.Logger, Registerer: cfg.Registerer,
+		Draining: b.draining.ch, AnswerShape: answerShape, RequestTimeout: cfg.RequestTimeout,
+		AnswerBytes: cfg.AnswerBytes, MaxAnswerBytes: cfg.MaxAnswerBytes, LeaderChangeAge: cfg.LeaderChangeAge,
+	})
+	if err != nil {
+		return nil, err
+	}
+	b.metrics, err = newMetrics(b.env)
+	if err != nil {
+		return nil, err
+	}
+	b.sessions = newSessionCache(cfg.Clock, cfg.FetchSessions, cfg.FetchSessionPartitions, b.metrics)
 	b.shares = newShares(b)
 	var seed [8]byte
 	if _, err := rand.Read(seed[:]); err != nil {
@@ -257,7 +224,7 @@ func New(cfg Config) (*Broker, error) {
 }
 
 // image returns this node's current metadata.
-func (b *Broker) image() *metadata.Image { return b.cfg.Cluster.Image() }
+func (b *Broker) image() *metadata.Image { return b.env.Cluster.Image() }
 
 func setDefaults(cfg *Config) {
 	if cfg.Clock == nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // This file has the shared code of the APIs that describe or change configs of topics, brokers and
@@ -32,8 +33,8 @@ type staticConfigs interface{ StaticConfigs() map[string]string }
 // configLayers returns the broker configs that apply on this node where a topic or a group has no
 // config of its own.
 func (b *Broker) configLayers(img *metadata.Image) config.Layers {
-	l := config.Layers{Broker: img.BrokerConfigs[b.cfg.Cluster.NodeID()], Cluster: img.BrokerConfigs[-1]}
-	if s, ok := b.cfg.Cluster.(staticConfigs); ok {
+	l := config.Layers{Broker: img.BrokerConfigs[b.env.Cluster.NodeID()], Cluster: img.BrokerConfigs[-1]}
+	if s, ok := b.env.Cluster.(staticConfigs); ok {
 		l.Static = s.StaticConfigs()
 	}
 	return l
@@ -46,9 +47,9 @@ func configError(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, config.ErrNullValue), errors.Is(err, config.ErrReadOnly):
-		return coded(kerr.InvalidRequest, err.Error())
+		return request.Coded(kerr.InvalidRequest, err.Error())
 	default:
-		return coded(kerr.InvalidConfig, err.Error())
+		return request.Coded(kerr.InvalidConfig, err.Error())
 	}
 }
 
@@ -61,10 +62,10 @@ func entryValue(e config.Entry) *string {
 	return &v
 }
 
-var errGroupWithoutName = coded(kerr.InvalidRequest, "The group's name must not be empty.")
+var errGroupWithoutName = request.Coded(kerr.InvalidRequest, "The group's name must not be empty.")
 
 func unsupportedResource(t kmsg.ConfigResourceType) error {
-	return coded(kerr.InvalidRequest, fmt.Sprintf("Configs of resource type %d (%s) are not supported: only topics, brokers and groups have configs", int8(t), t))
+	return request.Coded(kerr.InvalidRequest, fmt.Sprintf("Configs of resource type %d (%s) are not supported: only topics, brokers and groups have configs", int8(t), t))
 }
 
 // alteration has the changes to one resource. replace says that its other configs return to their
@@ -80,14 +81,14 @@ type alteration struct {
 
 // alterConfigs makes the changes, and returns an error or nil for each. Then it waits until all
 // live nodes know them, for configsVisible at most.
-func (b *Broker) alterConfigs(ctx context.Context, rc *RequestContext, changes []alteration, validateOnly bool) []error {
-	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
+func (b *Broker) alterConfigs(ctx context.Context, rc *request.Context, changes []alteration, validateOnly bool) []error {
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.env.RequestTimeout)
 	defer cancel()
 	type resource struct {
 		kind kmsg.ConfigResourceType
 		name string
 	}
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	changes = slices.Clone(changes)
 	count := make(map[resource]int, len(changes))
 	for i := range changes {
@@ -104,7 +105,7 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *RequestContext, changes [
 	var at []int // the index in changes of each change in ask
 	for i, a := range changes {
 		if count[resource{a.kind, a.name}] > 1 {
-			errs[i] = coded(kerr.InvalidRequest, "Each resource must appear at most once.")
+			errs[i] = request.Coded(kerr.InvalidRequest, "Each resource must appear at most once.")
 			continue
 		}
 		if errs[i] = b.mayConfigs(rc, auth.AlterConfigs, a.kind, a.name); errs[i] != nil {
@@ -140,14 +141,14 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *RequestContext, changes [
 	if len(ask) == 0 {
 		return errs
 	}
-	results := b.cfg.Controller.AlterConfigs(ctx, ask, validateOnly)
+	results := b.env.Controller.AlterConfigs(ctx, ask, validateOnly)
 	var index uint64
 	log := changeLog{b: b, rc: rc}
 	defer log.end()
 	warned := caveats{}
 	for i, slot := range at {
 		if i >= len(results) {
-			errs[slot] = errShortResult
+			errs[slot] = request.ErrShortResult
 			continue
 		}
 		if errs[slot] = results[i].Err; errs[slot] == nil {
@@ -157,13 +158,13 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *RequestContext, changes [
 				before := currentConfigs(img, changes[slot])
 				if after, err := b.altered(img, changes[slot]); err == nil {
 					log.configs(changes[slot], before, after)
-					warned.of(b.log, changes[slot].name, before, after)
+					warned.of(b.env.Logger, changes[slot].name, before, after)
 				}
 			}
 		}
 	}
 	if !validateOnly && index > 0 {
-		ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, configsVisible)
+		ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, configsVisible)
 		defer cancel()
 		b.awaitImages(ctx, index)
 	}
@@ -174,7 +175,7 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *RequestContext, changes [
 func (b *Broker) warnInert(a alteration) {
 	for _, e := range a.edits {
 		if d, ok := config.Brokers.Lookup(e.Name); ok && d.Inert && e.Value != nil && a.kind == kmsg.ConfigResourceTypeBroker {
-			b.log.Warn("a Kafka config that is set has no effect", "name", e.Name, "why", d.Doc)
+			b.env.Logger.Warn("a Kafka config that is set has no effect", "name", e.Name, "why", d.Doc)
 		}
 	}
 }
@@ -207,10 +208,10 @@ func (b *Broker) altered(img *metadata.Image, a alteration) (set map[string]stri
 	switch a.kind {
 	case kmsg.ConfigResourceTypeTopic:
 		if a.name == "" {
-			return nil, coded(kerr.InvalidRequest, "The topic's name must not be empty.")
+			return nil, request.Coded(kerr.InvalidRequest, "The topic's name must not be empty.")
 		}
 		if a.name == metadata.MetadataTopic {
-			return nil, coded(kerr.UnknownTopicOrPartition, "")
+			return nil, request.Coded(kerr.UnknownTopicOrPartition, "")
 		}
 		set, err = config.AlterTopic(a.base(currentConfigs(img, a)), a.edits, layers)
 		metadata.KeepCompacted(a.name, set)
@@ -221,16 +222,16 @@ func (b *Broker) altered(img *metadata.Image, a alteration) (set map[string]stri
 		if a.name != "" {
 			id, e := strconv.ParseInt(a.name, 10, 32)
 			if e != nil || id < 0 {
-				return nil, coded(kerr.InvalidRequest, fmt.Sprintf("Broker id must be an integer, but it is: %.64q", a.name))
+				return nil, request.Coded(kerr.InvalidRequest, fmt.Sprintf("Broker id must be an integer, but it is: %.64q", a.name))
 			}
 			if img.Nodes[int32(id)] == nil {
-				return nil, coded(kerr.InvalidRequest, fmt.Sprintf("There is no broker %d in the cluster", id))
+				return nil, request.Coded(kerr.InvalidRequest, fmt.Sprintf("There is no broker %d in the cluster", id))
 			}
 		}
 		layers.Broker = nil // A change of a list must not start from this node's own value.
 		set, err = config.AlterBroker(a.base(currentConfigs(img, a)), a.edits, layers)
 		if errors.Is(err, config.ErrInvalidValue) {
-			return nil, coded(kerr.InvalidRequest, err.Error()) // Kafka's code for a broker; a topic's is INVALID_CONFIG
+			return nil, request.Coded(kerr.InvalidRequest, err.Error()) // Kafka's code for a broker; a topic's is INVALID_CONFIG
 		}
 	case kmsg.ConfigResourceTypeGroupConfig:
 		if a.name == "" {

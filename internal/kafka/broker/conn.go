@@ -16,6 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -27,7 +28,7 @@ var errRequest = errors.New("bad request")
 type conn struct {
 	b       *Broker
 	id      uint64
-	mode    ListenerConfig
+	mode    request.ListenerConfig
 	remote  net.Addr
 	session *access.Session
 
@@ -52,20 +53,20 @@ type (
 func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFunc, hold func(context.Context), closed func()) {
 	c := &conn{
 		b: b, remote: client.Remote, id: b.connIDs.Add(1), mode: b.listenerMode(client.Listener),
-		routes: proxy.Routes{Clock: b.cfg.Clock, Incarnations: &b.incarnations},
+		routes: proxy.Routes{Clock: b.env.Clock, Incarnations: &b.incarnations},
 	}
 	if a, ok := client.Local.(*net.TCPAddr); ok && c.mode.OneAddress && c.mode.Port == 0 {
 		c.mode.Port = int32(a.Port)
 	}
 	c.session = b.guard.Connect(client)
 	// On the console's listeners each request connects, and the admin address logs the visitors.
-	if client.Certificate != "" && client.Listener != ConsoleListener && client.Listener != olderListener {
+	if client.Certificate != "" && client.Listener != request.ConsoleListener && client.Listener != request.OlderListener {
 		c.session.LogCertificate()
 	}
 	if client.Protocol.SASL() {
 		login = (&loginState{c: c, login: c.session.NewLogin()}).take
 	}
-	return login, c.begin, c.session.Hold, func() { b.shares.disconnected(c) }
+	return login, c.begin, c.session.Hold, func() { b.shares.disconnected(c.session, c.mode) }
 }
 
 // begin is stage one of a request.
@@ -100,18 +101,18 @@ func (c *conn) begin(ctx context.Context, key, version int16, rest []byte) (fini
 	}
 	// The memory of a request that is large once decoded is held until the request is answered.
 	// While there is none left, this connection is not read.
-	if r.size > 0 && !c.b.decoded.Acquire(ctx, r.size, memoryTimeout, nil) {
-		c.b.metrics.starved(key)
-		return nil, false, fmt.Errorf("%s: %w", r.name(), errBusy)
+	if r.size > 0 && !c.b.decoded.Acquire(ctx, r.size, request.MemoryTimeout, nil) {
+		c.b.env.CountStarved(key)
+		return nil, false, fmt.Errorf("%s: %w", r.name(), request.ErrBusy)
 	}
 	call := &call{
-		rc: RequestContext{
+		rc: request.Context{
 			Key: key, Version: version, ClientID: r.clientID, Mode: c.mode,
-			Remote: c.remote, Received: c.b.cfg.Clock.Now(), conn: c,
+			Remote: c.remote, Received: c.b.env.Clock.Now(),
 			Subject: access.Subject{Who: c.session.Caller(), Policy: policy}, Session: c.session, Quota: c.session.Meter(r.clientID),
-			memory: int64(len(rest)) + r.size,
+			Memory: int64(len(rest)) + r.size,
 		},
-		req: r.req, handle: a.handle, size: r.size,
+		conn: c, req: r.req, handle: a.handle, size: r.size,
 	}
 	if err := call.begin(ctx, a, &r); err != nil {
 		c.b.decoded.Release(r.size)
@@ -127,21 +128,22 @@ func (c *conn) begin(ctx context.Context, key, version int16, rest []byte) (fini
 func notServed(key, version int16, rest []byte) error {
 	client := ""
 	if id, _, err := wire.ClientID(rest, false); err == nil && id != nil {
-		client = shortName(*id)
+		client = request.ShortName(*id)
 	}
 	if key < 0 || key >= keyLimit || apis[key] == nil {
-		return fmt.Errorf("%w: client %q asks for %s (API key %d), which this server does not have", errRequest, client, apiName(key), key)
+		return fmt.Errorf("%w: client %q asks for %s (API key %d), which this server does not have", errRequest, client, request.APIName(key), key)
 	}
 	a, remedy := apis[key], "update the client's library"
 	if version > a.max {
 		remedy = "let the client ask the server for its versions, or set the version of its broker to 4.4"
 	}
-	return fmt.Errorf("%w: client %q asks for version %d of %s (API key %d), and this server has versions %d to %d: %s", errRequest, client, version, apiName(key), key, a.min, a.max, remedy)
+	return fmt.Errorf("%w: client %q asks for version %d of %s (API key %d), and this server has versions %d to %d: %s", errRequest, client, version, request.APIName(key), key, a.min, a.max, remedy)
 }
 
 // call is one request, from its first stage to its answer.
 type call struct {
-	rc     RequestContext
+	conn   *conn
+	rc     request.Context
 	req    kmsg.Request
 	handle Handler                                      // not used if the API has a Starter
 	second func(context.Context) (kmsg.Response, error) // the Starter's second stage
@@ -151,20 +153,20 @@ type call struct {
 
 // begin decodes a request, and runs its first stage if it has one.
 func (c *call) begin(ctx context.Context, a *api, r *walked) (err error) {
-	b := c.rc.conn.b
+	b := c.conn.b
 	if err := r.decode(); err != nil {
 		b.metrics.malformed(c.rc.Key)
 		return err
 	}
 	if a.start != nil {
-		c.second, err = a.start(b, ctx, &c.rc, c.req)
+		c.second, err = a.start(c.conn, ctx, &c.rc, c.req)
 	}
 	return err
 }
 
 // finish is stage two.
 func (c *call) finish(ctx context.Context) ([]payload.Part, func(), error) {
-	b, rc := c.rc.conn.b, &c.rc
+	b, rc := c.conn.b, &c.rc
 	if c.size > 0 {
 		defer b.decoded.Release(c.size)
 	}
@@ -174,22 +176,25 @@ func (c *call) finish(ctx context.Context) ([]payload.Part, func(), error) {
 	if c.second != nil {
 		resp, err = c.second(ctx)
 	} else if err = c.renewPolicy(ctx); err == nil {
-		if apis[rc.Key].administers() && rc.abandoned() {
+		if apis[rc.Key].administers() && rc.Abandoned() {
 			err = errAbandoned
 		} else {
 			resp, err = c.handle(b, ctx, rc, c.req)
 		}
 	}
-	if err == nil && rc.unanswered {
+	if err == nil && rc.Unanswered() {
 		err = errStopping
 	}
-	b.metrics.request(rc.Key, b.cfg.Clock.Now().Sub(rc.Received), err)
+	b.metrics.request(rc.Key, b.env.Clock.Now().Sub(rc.Received))
+	if err != nil {
+		b.env.CountClosed(rc.Key)
+	}
 	if c.quick {
 		rc.Quota.Work(began)
 	}
 	rc.Quota.SpendTime()
 	if err != nil || resp == nil {
-		b.releaseAbove(rc, 0)
+		b.env.ReleaseAbove(rc, 0)
 		return nil, nil, err
 	}
 	resp.SetVersion(rc.Version)
@@ -197,27 +202,16 @@ func (c *call) finish(ctx context.Context) ([]payload.Part, func(), error) {
 		t.SetThrottle(int32(min((rc.Quota.Throttle()+time.Millisecond-1)/time.Millisecond, math.MaxInt32)))
 	}
 	parts, release := encode(resp)
-	if h, ok := resp.(*heldResponse); ok {
-		free := h.free
-		return parts, func() { release(); free() }, nil
-	}
-	if rc.held == 0 {
+	if rc.Reserved() == 0 {
 		return parts, release, nil
 	}
 	// An estimate of the answer was reserved, decoded and encoded. Only the encoded one is left.
-	b.releaseAbove(rc, int64(bytesOf(parts)))
-	return parts, func() { release(); b.releaseAbove(rc, 0) }, nil
+	b.env.ReleaseAbove(rc, int64(bytesOf(parts)))
+	return parts, func() { release(); b.env.ReleaseAbove(rc, 0) }, nil
 }
 
 // errAbandoned ends a connection without an answer, and without a line in the log.
 var errAbandoned = fmt.Errorf("the client has given up its request: %w", net.ErrClosed)
-
-// abandoned says whether the client has closed the connection. The client may have gone on through
-// another node while this one stood still. Its old request would then undo newer ones. A request's
-// context does not end before the connection's reader finds the end of the stream.
-func (rc *RequestContext) abandoned() bool {
-	return rc.Session != nil && rc.Session.ClosedByClient()
-}
 
 // administers says whether the API creates, alters or deletes something.
 func (a *api) administers() bool {
@@ -229,7 +223,7 @@ func (a *api) administers() bool {
 // renewPolicy gives a request the present policy before its handler runs. The request may have
 // waited behind earlier ones for any time. An error closes the connection, as in stage one.
 func (c *call) renewPolicy(ctx context.Context) error {
-	b, rc := c.rc.conn.b, &c.rc
+	b, rc := c.conn.b, &c.rc
 	if rc.Who.HasAccount() || access.Enforced(b.guard.Policy()) {
 		if err := b.guard.AwaitCurrent(ctx); err != nil {
 			return err
@@ -259,25 +253,8 @@ type walked struct {
 	size int64
 }
 
-const (
-	// elementBytes is the approximate size of an element of an array once it is decoded.
-	elementBytes = 200
-	// decodedMin is the size from which requests and answers count. Smaller ones are bounded by the
-	// number of requests in flight.
-	decodedMin = 64 << 10
-)
-
-// errBusy refuses a large request that has waited for memory too long.
-var errBusy error = busyError{}
-
-type busyError struct{}
-
-func (busyError) Error() string {
-	return "other large requests hold the memory that this one needs: try again later, or with a smaller one"
-}
-
-// Overloaded tells internal/kafka/server that the request itself was valid.
-func (busyError) Overloaded() bool { return true }
+// elementBytes is the approximate size of an element of an array once it is decoded.
+const elementBytes = 200
 
 // walkRequest reads the rest of the header and checks the body. The API must be served in this
 // version.
@@ -295,7 +272,7 @@ func walkRequest(key, version int16, rest []byte) (r walked, err error) {
 	if !apis[key].inFrame {
 		r.size += int64(len(r.body))
 	}
-	if r.size < decodedMin {
+	if r.size < request.DecodedMin {
 		r.size = 0
 	}
 	return r, nil
@@ -308,27 +285,18 @@ func (r *walked) decode() error {
 	return nil
 }
 
-func (r *walked) name() string { return requestName(r.req.Key(), r.req.GetVersion(), r.clientID) }
+func (r *walked) name() string { return request.Name(r.req.Key(), r.req.GetVersion(), r.clientID) }
 
 func (r *walked) malformed(err error) error {
 	return fmt.Errorf("%w: %s: %w: update the client's library", errRequest, r.name(), err)
-}
-
-// requestName names a refused request and its client for the log.
-func requestName(key, version int16, clientID *string) string {
-	client := ""
-	if clientID != nil {
-		client = shortName(*clientID)
-	}
-	return fmt.Sprintf("%s (API key %d, version %d) of client %q", apiName(key), key, version, client)
 }
 
 // encoded is the pooled buffer of a response. Large records are not copied into it.
 type encoded struct {
 	buf     []byte
 	payload [1]payload.Part
-	fetch   *fetchResponse // its records are released with the buffer; nil if this is no Fetch response
-	release func()         // e.free, bound once because a method value is allocated
+	held    request.HeldResponse // is released with the buffer; nil if the response holds nothing
+	release func()               // e.free, bound once because a method value is allocated
 }
 
 var buffers sync.Pool // of *encoded
@@ -337,10 +305,10 @@ var buffers sync.Pool // of *encoded
 const pooledMax = 4 << 20
 
 func (e *encoded) free() {
-	if e.fetch != nil {
-		e.fetch.free()
+	if e.held != nil {
+		e.held.Release()
 	}
-	e.fetch, e.payload[0].Bytes = nil, nil
+	e.held, e.payload[0].Bytes = nil, nil
 	if cap(e.buf) <= pooledMax {
 		buffers.Put(e)
 	}
@@ -355,25 +323,22 @@ func encode(resp kmsg.Response) (parts []payload.Part, release func()) {
 		e.release = e.free
 	}
 	buf := e.buf[:0]
-	var large []payload.Part
-	if f, ok := resp.(*fetchResponse); ok {
-		e.fetch = f
-		large = f.takeLarge()
-		// Without this a response of many partitions would be copied several times while it grows.
-		buf = slices.Grow(buf, f.encodedBound())
-	}
 	// The header of a flexible response ends with a section of tagged fields, which is empty.
 	// ApiVersions responses never have it, because their client does not know yet which versions
 	// are served.
 	if resp.IsFlexible() && resp.Key() != int16(kmsg.ApiVersions) {
 		buf = append(buf, 0)
 	}
-	e.buf = resp.AppendTo(buf)
-	if len(large) == 0 {
-		e.payload[0].Bytes = e.buf
-		return e.payload[:], e.release
+	if e.held, ok = resp.(request.HeldResponse); ok {
+		e.buf, parts = e.held.AppendParts(buf)
+	} else {
+		e.buf = resp.AppendTo(buf)
 	}
-	return splice(e.buf, large, resp.IsFlexible()), e.release
+	if parts == nil {
+		e.payload[0].Bytes = e.buf
+		parts = e.payload[:]
+	}
+	return parts, e.release
 }
 
 // drainState has a channel that is closed when the server stops.
@@ -389,8 +354,8 @@ func (b *Broker) Drain() { b.draining.once.Do(func() { close(b.draining.ch) }) }
 // work. Partitions must be closed after it.
 func (b *Broker) Close() {
 	b.guard.Close()
-	b.txnCalls.close()
-	b.shares.close()
+	b.txnCalls.Close()
+	b.shares.Close()
 	b.forwarded.Close()
 	b.cfg.Audit.Flush()
 }

@@ -29,7 +29,7 @@ func (b beforeConsole) Call(ctx context.Context, node int32, method uint16, body
 // may see it.
 func TestTheConsoleAsksNodesOfAnEarlierRelease(t *testing.T) {
 	f, _ := governed(t, 2, "root", "alice", "bob")
-	f.nodes[1].b.cfg.Forwarder = beforeConsole{f.nodes[1].b.cfg.Forwarder}
+	f.nodes[1].b.env.Forwarder = beforeConsole{f.nodes[1].b.env.Forwarder}
 	topic := f.topic("t", 1, 2)
 	f.allow("alice", auth.Read, auth.Topic, "t")
 	askOlder := func(user string, version int16, req kmsg.Request) kmsg.Response {

@@ -61,9 +61,9 @@ func TestAListByOutdatedKnowledgeIsCompleteOrAnError(t *testing.T) {
 		})
 		switch outdated {
 		case "no leader":
-			n.b.cfg.Cluster = misled{n, offsets, -1, 2}
+			n.b.env.Cluster = misled{n, offsets, -1, 2}
 		case "former leader":
-			n.b.cfg.Cluster = misled{n, offsets, 2, 2}
+			n.b.env.Cluster = misled{n, offsets, 2, 2}
 		case "metadata":
 			n.keep(old)
 		}

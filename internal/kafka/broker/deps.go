@@ -1,95 +1,11 @@
 package broker
 
 import (
-	"context"
-
-	"github.com/chronik-go/chronik/internal/auth"
-	"github.com/chronik-go/chronik/internal/auth/quota"
-	"github.com/chronik-go/chronik/internal/cluster/controller"
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
-	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
-// Partitions finds the partitions that have a replica on this node.
-type Partitions interface {
-	// Replica returns this node's replica in a Raft group, or false if none is open. Unlike a
-	// topic's name, the id of a Raft group is never used again: if a topic is deleted and created
-	// again, its partitions get new groups.
-	Replica(raftGroup uint64) (Partition, bool)
-	// NewPoll returns a poll for partitions that Replica returned.
-	NewPoll() Poll
-}
-
-// Poll waits for changes of many partitions, for one long poll. It is used by one goroutine.
-type Poll interface {
-	// Wait makes C receive when p's Readable is above offset, which may be at once, when p's
-	// leadership changes on this node, or when p is closed.
-	Wait(p Partition, offset int64, committed bool)
-	// C receives after a change. Changes between two receives count as one.
-	C() <-chan struct{}
-	// Cancel ends all waits.
-	Cancel()
-}
-
-// Partition is one topic partition; internal/partition implements it. codeOf maps its errors to
-// Kafka's.
-type Partition interface {
-	// ProduceIn validates and enqueues exactly one record batch. It owns records from the call on,
-	// and changes them in place. Calls take effect in order, in the given Raft term or not at all.
-	// It does not block; done is called exactly once, from any goroutine, and must not block.
-	ProduceIn(term uint64, records []byte, done func(ProduceResult))
-	// ProduceTransactional is ProduceIn for a batch of a transaction. It may have to ask the
-	// transaction's coordinator first.
-	ProduceTransactional(term uint64, t partition.Transaction, records []byte, done func(ProduceResult))
-	// EndTransaction ends a producer's transaction. done is called once, from any goroutine, and
-	// must not block.
-	EndTransaction(term uint64, e partition.Ending, done func(offset int64, err error))
-	// Barrier calls done, which must not block, with nil once a quorum has confirmed that this
-	// replica leads.
-	Barrier(done func(error))
-	// Fetch reads committed batches from the local log, without a Raft step. The records are in
-	// req.Buf if its capacity is large enough, otherwise in new memory. They belong to the caller,
-	// which may change the memory and use it again.
-	Fetch(req FetchRequest) (FetchResult, error)
-	// ListOffset answers ListOffsets for one timestamp, which may be a special one. It returns -1,
-	// -1, -1 and no error if there is no such offset. With committed the log ends at the last
-	// stable offset.
-	ListOffset(ctx context.Context, timestamp int64, currentLeaderEpoch int32, committed bool) (offset, ts int64, epoch int32, err error)
-	// EpochEnd answers OffsetForLeaderEpoch: it returns the largest epoch that is not above the
-	// given one, and its end offset, or -1, -1 if none is known.
-	EpochEnd(ctx context.Context, currentLeaderEpoch, epoch int32) (endEpoch int32, endOffset int64, err error)
-	// Confirm waits until a quorum has confirmed that this replica leads, and everything committed
-	// before the call is applied here.
-	Confirm(ctx context.Context) error
-	// DeleteRecords moves the log start to offset, or to the high watermark if offset is -1. done
-	// is called once with the new low watermark.
-	DeleteRecords(offset int64, done func(low int64, err error))
-	// Status returns the state of the partition's Raft group.
-	Status() multiraft.Status
-	LeaderEpoch() int32
-	HighWatermark() int64
-	// Readable returns the high watermark, or with committed the last stable offset.
-	Readable(committed bool) int64
-	LogStart() int64
-	// LastSequence returns the last sequence of an idempotent producer that was applied, and its
-	// epoch; false if there is none.
-	LastSequence(producer int64) (epoch int16, sequence int32, ok bool)
-	// Opened reports whether the replica has its state. Without it, its offsets and producers are
-	// not those of the partition.
-	Opened() bool
-	// ProducerCount returns the number of idempotent producers that are remembered.
-	ProducerCount() int
-	// Producers lists them by ascending id.
-	Producers() []partition.ProducerState
-	// Size returns the bytes of record batches on disk.
-	Size() int64
-	// Damage returns the known damage of the replica.
-	Damage() []partition.Damage
-	// NoteFetched counts bytes of records that clients have been sent.
-	NoteFetched(bytes int)
-}
+// This file has the dependencies that only single APIs have. Package request has the common ones.
 
 // DataDir is the directory that holds this node's partitions.
 type DataDir interface {
@@ -107,60 +23,5 @@ type Quorum interface {
 	Progress(done func(term uint64, all []multiraft.Progress, err error))
 }
 
-// Cluster is this node's view of the cluster.
-type Cluster interface {
-	// NodeID returns the id of this node.
-	NodeID() int32
-	// Image returns the current metadata. It is never nil and never changes.
-	Image() *metadata.Image
-	// ImageIndex returns the index of the metadata log that a node is known to have reached, 0 if
-	// that is unknown.
-	ImageIndex(node int32) uint64
-	// Leader returns the last known leader of a Raft group and its epoch, which is the Raft term.
-	// It knows them from the local replica, or from the gossip of leaders. node is -1 if no leader
-	// is known. The epoch never goes back and is never the term of a mere candidate
-	// (docs/internals/raft.md, rule 23).
-	Leader(raftGroup uint64) (node int32, epoch int32)
-	// Live says whether this node can reach a node, as far as it knows. It is true for this node.
-	Live(node int32) bool
-	// Lags says whether a node's replica lacks records of a Raft group, as its leader says.
-	Lags(raftGroup uint64, node int32) bool
-	// Await calls cond at once, and again after every change of the image, of leaders or of
-	// liveness. It returns nil when cond returns true, and an error when ctx ends. cond must be
-	// quick, and is called from one goroutine at a time.
-	Await(ctx context.Context, cond func() bool) error
-}
-
 // Forwarder reaches other nodes; transport.Client is one.
 type Forwarder = proxy.Forwarder
-
-// Controller decides about topics, configs and producer ids; *controller.Controller is one. The
-// controller of any node takes every call: it forwards it to the leader of the metadata group, and
-// tries again until ctx ends. There is one result for each item, in the order of the items.
-type Controller interface {
-	CreateTopics(ctx context.Context, topics []controller.NewTopic, validateOnly bool) []controller.TopicResult
-	DeleteTopics(ctx context.Context, topics []controller.TopicKey) []controller.TopicResult
-	CreatePartitions(ctx context.Context, topics []controller.NewPartitions, validateOnly bool) []controller.TopicResult
-	AlterConfigs(ctx context.Context, changes []controller.ConfigChange, validateOnly bool) []controller.ConfigResult
-	Reassign(ctx context.Context, all []controller.Reassignment, keepFactor bool) []controller.ReassignResult
-	RemoveNode(ctx context.Context, node int32) error
-	ChangeUsers(ctx context.Context, changes []auth.UserChange) []controller.SecurityResult
-	CreateACLs(ctx context.Context, acls []auth.ACL) []controller.SecurityResult
-	DeleteACLs(ctx context.Context, filters []auth.Filter) []controller.SecurityResult
-	ChangeQuotas(ctx context.Context, entities [][]quota.Change, validateOnly bool) []controller.SecurityResult
-	// AllocateProducerIDs returns the first of n producer ids. No id is ever returned twice, even
-	// after a failure.
-	AllocateProducerIDs(ctx context.Context, n int64) (first int64, err error)
-	// Read returns an image with everything that was decided before the call.
-	Read(ctx context.Context) (*metadata.Image, error)
-}
-
-var _ Controller = (*controller.Controller)(nil)
-
-// The requests and results of a Partition are types of internal/partition.
-type (
-	ProduceResult = partition.ProduceResult
-	FetchRequest  = partition.FetchRequest
-	FetchResult   = partition.FetchResult
-	EpochEnd      = partition.EpochEnd
-)

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
@@ -120,11 +121,11 @@ func TestDescribeProducersIsBounded(t *testing.T) {
 	c.edit(func(img *metadata.Image) { c.addTopic(img, "a", 1, 1) })
 	c.parts["a/0"] = &adminPartition{leader: true}
 	b := c.broker(t)
-	b.cfg.MaxAnswerBytes = 100 * producerBytes
+	b.env.MaxAnswerBytes = 100 * producerBytes
 	for n, ok := range map[int]bool{100: true, 10_000: false} {
 		req := kmsg.NewPtrDescribeProducersRequest()
 		req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: "a", Partitions: make([]int32, n)}}
-		resp, err := handleDescribeProducers(b, t.Context(), &RequestContext{Key: 61}, req)
+		resp, err := handleDescribeProducers(b, t.Context(), &request.Context{Key: 61}, req)
 		if (err == nil) != ok {
 			t.Errorf("%d: %v", n, err)
 		}
@@ -132,7 +133,7 @@ func TestDescribeProducersIsBounded(t *testing.T) {
 		for _, p := range resp.(*kmsg.DescribeProducersResponse).Topics[0].Partitions {
 			told += len(p.ActiveProducers)
 		}
-		if told > 100+parallelLookups || ok && told != n {
+		if told > 100+request.ParallelLookups || ok && told != n {
 			t.Errorf("%d: %d producers", n, told)
 		}
 	}
@@ -145,10 +146,10 @@ func TestDescribeProducersCountsFirst(t *testing.T) {
 	c.edit(func(img *metadata.Image) { c.addTopic(img, "a", 1, 1) })
 	c.parts["a/0"] = &adminPartition{leader: true, producers: 101}
 	b := c.broker(t)
-	b.cfg.MaxAnswerBytes = 100 * producerBytes
+	b.env.MaxAnswerBytes = 100 * producerBytes
 	req := kmsg.NewPtrDescribeProducersRequest()
 	req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: "a", Partitions: []int32{0}}}
-	resp, err := handleDescribeProducers(b, t.Context(), &RequestContext{Key: 61}, req)
+	resp, err := handleDescribeProducers(b, t.Context(), &request.Context{Key: 61}, req)
 	if err == nil || len(resp.(*kmsg.DescribeProducersResponse).Topics[0].Partitions[0].ActiveProducers) != 0 {
 		t.Errorf("%+v, %v", resp, err)
 	}
@@ -231,7 +232,7 @@ func TestListConfigResourcesNamesOneBrokerBehindOneAddress(t *testing.T) {
 	req := kmsg.NewPtrListConfigResourcesRequest()
 	req.ResourceTypes = []int8{int8(kmsg.ConfigResourceTypeBroker)}
 	b := newAdminCluster().broker(t)
-	resp := callAdmin[*kmsg.ListConfigResourcesResponse](t, b, 1, req, ListenerConfig{OneAddress: true})
+	resp := callAdmin[*kmsg.ListConfigResourcesResponse](t, b, 1, req, request.ListenerConfig{OneAddress: true})
 	if got := resp.ConfigResources; len(got) != 1 || got[0].Name != "1" {
 		t.Errorf("%+v", got)
 	}

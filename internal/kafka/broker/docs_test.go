@@ -6,6 +6,7 @@ import (
 	"testing"
 	"text/template"
 
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/testutil/docpage"
 )
 
@@ -50,7 +51,7 @@ func TestDocs(t *testing.T) {
 		if a.max > a.min {
 			versions += fmt.Sprintf("–%d", a.max)
 		}
-		fmt.Fprintf(&table, "| %d | %s | %s | %s | %s |\n", a.key, apiName(a.key), versions, strings.Join(needs, ", "), apiNotes[a.key])
+		fmt.Fprintf(&table, "| %d | %s | %s | %s | %s |\n", a.key, request.APIName(a.key), versions, strings.Join(needs, ", "), apiNotes[a.key])
 	}
 	page, err := template.ParseFiles("testdata/apis.md")
 	if err != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord/group/streams"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/server"
 )
 
@@ -61,13 +62,13 @@ func (f *fleet) openDoors(t *testing.T) (doors []*door) {
 			t.Fatal(err)
 		}
 		cfg := server.Config{Handler: n.b, Logger: slog.New(slog.DiscardHandler)}
-		n.b.cfg.Listeners = map[string]ListenerConfig{}
+		n.b.cfg.Listeners = map[string]request.ListenerConfig{}
 		for _, p := range []config.Protocol{config.Plaintext, config.SSL, config.SASLPlaintext, config.SASLSSL} {
 			for _, one := range []bool{false, true} {
 				l := server.ListenerConfig{Name: string(p), Protocol: p, Addr: "127.0.0.1:0"}
 				if one {
 					l.Name += " at one address"
-					n.b.cfg.Listeners[l.Name] = ListenerConfig{OneAddress: true, Host: "lb.example", Port: 9999}
+					n.b.cfg.Listeners[l.Name] = request.ListenerConfig{OneAddress: true, Host: "lb.example", Port: 9999}
 				}
 				if p.TLS() {
 					l.TLS = store.Server(certs.Requested)
@@ -210,13 +211,13 @@ func TestEveryAPINeedsWhatItsRowSays(t *testing.T) {
 		for _, d := range doors {
 			f.grant("secret", a.access)
 			if got := outcome(a, d); got != "[]" && got != elsewhere {
-				t.Errorf("%s at %s, with all permissions of its row: %s", apiName(a.key), d, got)
+				t.Errorf("%s at %s, with all permissions of its row: %s", request.APIName(a.key), d, got)
 				break
 			}
 			for i, n := range a.access {
 				f.grant("secret", slices.Delete(slices.Clone(a.access), i, i+1))
 				if got := outcome(a, d); got != elsewhere && (got == "[]") != hidden[a.key][n] {
-					t.Errorf("%s at %s, without %v on %v: %s", apiName(a.key), d, n.op, n.on, got)
+					t.Errorf("%s at %s, without %v on %v: %s", request.APIName(a.key), d, n.op, n.on, got)
 				}
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // PartitionEnd is a partition with the offsets that were found for it.
@@ -24,7 +25,7 @@ type PartitionEnd struct {
 // Unlike ListOffsets it asks no quorum, so that the Raft groups of idle partitions sleep on, and
 // the answer may be a little old.
 func (b *Broker) FindEnds(ctx context.Context, all []PartitionEnd) {
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	asked := map[int32]map[string][]*PartitionEnd{} // by node and topic
 	for i := range all {
 		e := &all[i]
@@ -34,10 +35,10 @@ func (b *Broker) FindEnds(ctx context.Context, all []PartitionEnd) {
 			continue
 		}
 		leader, _ := b.liveLeader(img, t.Partitions[e.Partition].Group)
-		if p, ok := b.cfg.Partitions.Replica(t.Partitions[e.Partition].Group); ok && p.Opened() {
+		if p, ok := b.env.Partitions.Replica(t.Partitions[e.Partition].Group); ok && p.Opened() {
 			e.Start, e.End = p.LogStart(), p.HighWatermark() // of a follower: good enough while there is no leader to ask
 		}
-		if leader < 0 || leader == b.cfg.Cluster.NodeID() {
+		if leader < 0 || leader == b.env.Cluster.NodeID() {
 			continue
 		}
 		if asked[leader] == nil {
@@ -50,14 +51,14 @@ func (b *Broker) FindEnds(ctx context.Context, all []PartitionEnd) {
 		work = append(work, func() { b.askEnds(ctx, img, node, topics) })
 	}
 	if len(work) > 0 {
-		inParallel(b.cfg.Clock, work, parallelLookups)
+		request.InParallel(b.env.Clock, work, request.ParallelLookups)
 	}
 }
 
 // askEnds asks the node that leads some partitions for the end of its current leader epoch, which
 // is the offset of the next record.
 func (b *Broker) askEnds(ctx context.Context, img *metadata.Image, node int32, topics map[string][]*PartitionEnd) {
-	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.env.RequestTimeout)
 	defer cancel()
 	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
 	req.SetVersion(4)
@@ -65,12 +66,12 @@ func (b *Broker) askEnds(ctx context.Context, img *metadata.Image, node int32, t
 	for name, ends := range topics {
 		t := kmsg.OffsetForLeaderEpochRequestTopic{Topic: name}
 		for _, e := range ends {
-			_, epoch := b.cfg.Cluster.Leader(img.Topics.At(name).Partitions[e.Partition].Group)
+			_, epoch := b.env.Cluster.Leader(img.Topics.At(name).Partitions[e.Partition].Group)
 			t.Partitions = append(t.Partitions, kmsg.OffsetForLeaderEpochRequestTopicPartition{Partition: e.Partition, CurrentLeaderEpoch: -1, LeaderEpoch: epoch})
 		}
 		req.Topics = append(req.Topics, t)
 	}
-	answer, err := b.askPeer(ctx, access.OwnPermit, node, req)
+	answer, err := b.env.AskPeer(ctx, access.OwnPermit, node, req)
 	if err != nil {
 		return // the offsets of the local replicas remain
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
@@ -35,20 +36,20 @@ func TestACutOffLeaderResetsNoConsumerThatAsksAgain(t *testing.T) {
 // outpaced is a former leader that answers the first fetch from its old log. Right after that, it
 // has the new leader's records.
 type outpaced struct {
-	Partition
+	request.Partition
 	asked atomic.Bool
 }
 
-func (o *outpaced) Fetch(req FetchRequest) (FetchResult, error) {
+func (o *outpaced) Fetch(req partition.FetchRequest) (partition.FetchResult, error) {
 	if !o.asked.Swap(true) {
-		return FetchResult{HighWatermark: 3}, &partition.OffsetOutOfRangeError{Offset: req.Offset, End: 3}
+		return partition.FetchResult{HighWatermark: 3}, &partition.OffsetOutOfRangeError{Offset: req.Offset, End: 3}
 	}
 	return o.Partition.Fetch(req)
 }
 
-type outpacedPartitions struct{ Partitions }
+type outpacedPartitions struct{ request.Partitions }
 
-func (o outpacedPartitions) Replica(raftGroup uint64) (Partition, bool) {
+func (o outpacedPartitions) Replica(raftGroup uint64) (request.Partition, bool) {
 	p, ok := o.Partitions.Replica(raftGroup)
 	return &outpaced{Partition: p}, ok
 }
@@ -97,7 +98,7 @@ func TestOneAddressResetsNoConsumerByADeletedTopic(t *testing.T) {
 // slowQuorums is a clock and a node's partitions. Each confirmation moves the clock by a second.
 type slowQuorums struct {
 	clock.System
-	Partitions
+	request.Partitions
 	seconds atomic.Int64
 }
 
@@ -105,13 +106,13 @@ func (q *slowQuorums) Now() time.Time {
 	return time.Now().Add(time.Duration(q.seconds.Load()) * time.Second)
 }
 
-func (q *slowQuorums) Replica(raftGroup uint64) (Partition, bool) {
+func (q *slowQuorums) Replica(raftGroup uint64) (request.Partition, bool) {
 	p, ok := q.Partitions.Replica(raftGroup)
 	return slowQuorum{p, q}, ok
 }
 
 type slowQuorum struct {
-	Partition
+	request.Partition
 	all *slowQuorums
 }
 
@@ -124,7 +125,7 @@ func (p slowQuorum) Confirm(ctx context.Context) error {
 }
 
 // A consumer returns after retention has passed it in many partitions. If the answer came after
-// remoteGrace, it would never learn that about any of them.
+// request.RemoteGrace, it would never learn that about any of them.
 func TestManyOffsetsOutOfRangeAreAnsweredInTime(t *testing.T) {
 	q := &slowQuorums{}
 	f := newFleet(t, 1, func(_ int32, c *Config) { q.Partitions, c.Partitions, c.Clock = c.Partitions, q, q })
@@ -138,7 +139,7 @@ func TestManyOffsetsOutOfRangeAreAnsweredInTime(t *testing.T) {
 	}
 	resp := ask[*kmsg.FetchResponse](f.nodes[1].dial(t, "one"), 12, fetchReq(topic, 0, make([]int64, 10)...))
 	parts, waited := resp.Topics[0].Partitions, time.Duration(q.seconds.Load())*time.Second
-	if first, last := parts[0].ErrorCode, parts[9].ErrorCode; first != 1 || last != 6 || waited >= remoteGrace {
-		t.Errorf("errors %d and %d after %v, want 1 and 6 within %v", first, last, waited, remoteGrace)
+	if first, last := parts[0].ErrorCode, parts[9].ErrorCode; first != 1 || last != 6 || waited >= request.RemoteGrace {
+		t.Errorf("errors %d and %d after %v, want 1 and 6 within %v", first, last, waited, request.RemoteGrace)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
@@ -27,7 +28,7 @@ func fillPart(t testing.TB, f *fleet, topic *metadata.Topic, index int32, batche
 	p := &fakePart{f.nodes[leader], d}
 	for i := range batches {
 		b := batch(t, fmt.Sprint(index, "/", i, "/")+string(bytes.Repeat([]byte{'x'}, bytesEach)), 1)
-		p.Produce(b, func(r ProduceResult) {
+		p.Produce(b, func(r partition.ProduceResult) {
 			if r.Err != nil {
 				t.Fatal(r.Err)
 			}
@@ -138,17 +139,17 @@ func TestFetchHoldsBoundedMemory(t *testing.T) {
 		t.Errorf("%d bytes with nothing held by others", all)
 	}
 	// Others hold nearly all memory: the fetch gets little at a time.
-	n.b.fetchHeld.Add(12<<20 - minFetchBytes)
+	n.b.fetchHeld.Add(12<<20 - request.MinFetchBytes)
 	all = 0
 	for _, s := range sizes(ask[*kmsg.FetchResponse](c, 12, fetchReq(topic, 0, 0, 0, 0, 0, 0, 0, 0, 0))) {
 		all += s
 	}
-	if all > minFetchBytes || all == 0 {
+	if all > request.MinFetchBytes || all == 0 {
 		t.Errorf("%d bytes with nearly all held by others", all)
 	}
-	until(t, "given back", func() bool { return n.b.fetchHeld.InUse() == 12<<20-minFetchBytes })
+	until(t, "given back", func() bool { return n.b.fetchHeld.InUse() == 12<<20-request.MinFetchBytes })
 	// Others hold all memory: the fetch waits until some is released.
-	n.b.fetchHeld.Add(minFetchBytes)
+	n.b.fetchHeld.Add(request.MinFetchBytes)
 	req := fetchReq(topic, 0, 0)
 	corr := c.send(12, req)
 	until(t, "it waits", func() bool {
@@ -171,7 +172,7 @@ func TestFetchOfManySmallPartitionsHoldsLittle(t *testing.T) {
 		fillPart(t, f, topic, i, 1, 100)
 	}
 	n := f.nodes[1]
-	op := &fetchOp{b: n.b, rc: &RequestContext{Version: 12}, req: fetchReq(topic, 0, offsets...), wanted: 64 << 20}
+	op := &fetchOp{b: n.b, rc: &request.Context{Version: 12}, req: fetchReq(topic, 0, offsets...), wanted: 64 << 20}
 	op.req.Version = 12
 	p, kerror := n.b.sessions.plan(op.req)
 	if kerror != nil {
@@ -208,7 +209,7 @@ func TestDecodedRequestsAreBounded(t *testing.T) {
 		t.Fatalf("%d bytes counted", b.decoded.InUse())
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	refused, clk := make(chan error, 1), b.cfg.Clock.(*clock.Sim)
+	refused, clk := make(chan error, 1), b.env.Clock.(*clock.Sim)
 	go func() { _, _, err := begin(ctx, 3, 1, rest); refused <- err }()
 	until(t, "it waits", func() bool {
 		return b.decoded.Waiting() == 1 && clk.Pending() > 0
@@ -220,7 +221,7 @@ func TestDecodedRequestsAreBounded(t *testing.T) {
 		t.Errorf("a small one: %v", err)
 	}
 	cancel() // ends the wait
-	if err := <-refused; !errors.Is(err, errBusy) {
+	if err := <-refused; !errors.Is(err, request.ErrBusy) {
 		t.Errorf("refused with %v", err)
 	}
 	if _, release, err := first(t.Context()); err != nil {
@@ -299,19 +300,6 @@ func TestFetchErrorPartitions(t *testing.T) {
 	}
 }
 
-// No error is sent that the poll method of Kafka's Java consumer would throw at the application.
-func TestFetchErrorsAreThoseThatPollSurvives(t *testing.T) {
-	survives := []int16{-1, 1, 3, 6, 9, 29, 56, 74, 75, 78, 100, 103}
-	for _, row := range codes {
-		if got := fetchError(fmt.Errorf("x: %w", row.err)); !slices.Contains(survives, got.Code) {
-			t.Errorf("%v: %d", row.err, got.Code)
-		}
-	}
-	if got := fetchError(partition.ErrOffsetNotAvailable); got.Code != 78 {
-		t.Errorf("%d", got.Code)
-	}
-}
-
 // An error is answered at once, even if the client allows a wait.
 func TestFetchErrorEndsTheWait(t *testing.T) {
 	f := newFleet(t, 1)
@@ -326,7 +314,7 @@ func TestFetchErrorEndsTheWait(t *testing.T) {
 func TestFetchDivergingEpochEndsTheWait(t *testing.T) {
 	f := newFleet(t, 1)
 	topic := f.topic("t", 1)
-	f.part("t", 0).diverging = &EpochEnd{Epoch: 2, EndOffset: 7}
+	f.part("t", 0).diverging = &partition.EpochEnd{Epoch: 2, EndOffset: 7}
 	c := f.nodes[1].dial(t)
 	for v := int16(12); v <= 18; v++ {
 		req := fetchReq(topic, 60_000, 0)
@@ -526,7 +514,7 @@ func TestFetchKeepsNoBuffersOfWhatDidNotFit(t *testing.T) {
 		fillPart(t, f, topic, i, 1, 900<<10)
 	}
 	n := f.nodes[1]
-	op := &fetchOp{b: n.b, rc: &RequestContext{Version: 12}, req: fetchReq(topic, 0, offsets...), wanted: 2 << 20}
+	op := &fetchOp{b: n.b, rc: &request.Context{Version: 12}, req: fetchReq(topic, 0, offsets...), wanted: 2 << 20}
 	op.req.Version = 12
 	p, kerror := n.b.sessions.plan(op.req)
 	if kerror != nil {

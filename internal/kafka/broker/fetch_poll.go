@@ -8,6 +8,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
@@ -27,15 +28,11 @@ import (
 //   - A partition does not exist, and there are others to wait for. Kafka does the same.
 //   - A follower has not reached the offset yet.
 //   - In a session, the last answer had the same error, and the client has not changed its request
-//     for the partition since. Such a wait lasts errorPause at most.
-
-// errorPause bounds the rest of the wait of a fetch that repeats an error, because this node may
-// not notice when the cause of the error ends.
-const errorPause = 250 * time.Millisecond
+//     for the partition since. Such a wait lasts request.ErrorPause at most.
 
 // run reads until there is something to answer, and waits before it reads again.
 func (op *fetchOp) run(ctx context.Context) {
-	b, clk := op.b, op.b.cfg.Clock
+	b, clk := op.b, op.b.env.Clock
 	wait := min(time.Duration(max(op.req.MaxWaitMillis, 0))*time.Millisecond, b.cfg.MaxFetchWait)
 	op.resolve()
 	op.findNearest(ctx)
@@ -50,22 +47,21 @@ func (op *fetchOp) run(ctx context.Context) {
 	if op.enough() || wait <= 0 {
 		return
 	}
-	poll := b.cfg.Partitions.NewPoll()
+	poll := b.env.Partitions.NewPoll()
 	defer poll.Cancel()
 	until := op.rc.Received.Add(wait)
 	endSoon := func() {
-		if t := clk.Now().Add(errorPause); t.Before(until) {
+		if t := clk.Now().Add(request.ErrorPause); t.Before(until) {
 			until = t
 		}
 	}
 	var remote <-chan struct{}
 	switch {
 	case op.remote == nil:
-	case b.proxied.polls.Add(1) > maxProxiedPolls:
-		b.proxied.polls.Add(-1)
+	case !b.env.Polls.TryAcquire():
 		endSoon() // the client's next fetch asks the other nodes again
 	default:
-		defer b.proxied.polls.Add(-1)
+		defer b.env.Polls.Release()
 		var end func()
 		remote, end = op.remote.longPoll(ctx, op.remote.nodes, wait, max(op.minBytes, 1))
 		defer end()
@@ -83,7 +79,7 @@ func (op *fetchOp) run(ctx context.Context) {
 		}
 		last := false
 		expired, stop := clock.After(clk, until.Sub(clk.Now()))
-		switch clock.Select(clk, poll.C(), remote, expired, b.draining.ch, ctx.Done(), op.downloaded) {
+		switch clock.Select(clk, poll.C(), remote, expired, b.env.Draining, ctx.Done(), op.downloaded) {
 		case 0, 5: // a partition has changed, or its records have come from the bucket
 		case 1: // another node has answered
 			op.remote.takeArrived()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // pollFleet is a fleet of one node whose clock the test sets, and a client.
@@ -186,7 +187,7 @@ func TestFetchSessionRepeatsErrorsAtAPace(t *testing.T) {
 		}
 		return recv[*kmsg.FetchResponse](p.c, corr, req)
 	}
-	code(next(func() { p.clk.Advance(errorPause) }), 1)
+	code(next(func() { p.clk.Advance(request.ErrorPause) }), 1)
 	// Records of other partitions are answered at once.
 	r := next(func() { fillPart(t, p.fleet, topic, 0, 1, 10) })
 	if len(r.Topics[0].Partitions) != 2 {
@@ -199,10 +200,10 @@ func TestFetchSessionRepeatsErrorsAtAPace(t *testing.T) {
 	p.lead(p.part("t", 1), -1, 3)
 	code(next(nil), 6)
 	p.clk.Advance(time.Minute) // the leader change is old now
-	p.nodes[1].b.leaderChanges.Old(p.part("t", 1).group, 4)
+	p.nodes[1].b.env.LeaderChanges.Old(p.part("t", 1).group, 4)
 	p.clk.Advance(time.Minute)
 	code(next(func() { p.lead(p.part("t", 1), 2, 4) }), 6)
-	code(next(func() { p.clk.Advance(errorPause) }), 6)
+	code(next(func() { p.clk.Advance(request.ErrorPause) }), 6)
 	// A client that changes its request is answered at once.
 	r = s.next(func(r *kmsg.FetchRequest) {
 		r.MaxWaitMillis = 60_000

@@ -12,7 +12,9 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
+	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/storage/segment"
@@ -35,10 +37,7 @@ type remoteFetch struct {
 // which tell a topic from one of the same name before it.
 const peerFetchVersion = 16
 
-// remoteGrace is how much longer a call may take than the wait that it asks for.
-const remoteGrace = 5 * time.Second
-
-// longGrace replaces remoteGrace if a node's calls still come too late after longGraceAfter,
+// longGrace replaces request.RemoteGrace if a node's calls still come too late after longGraceAfter,
 // because a node sends its first batch whatever the limit. It is enough for the largest batch at
 // 1 MB/s, which replication needs too. The delay lets the transport notice a dead link first.
 const longGrace, longGraceAfter = 20 * time.Second, 10 * time.Second
@@ -73,7 +72,7 @@ func (s fetchSize) at(now time.Time) fetchSize {
 	if now.Before(s.until) {
 		return s
 	}
-	return fetchSize{bytes: peerFetchBytes, grace: remoteGrace, since: now}
+	return fetchSize{bytes: peerFetchBytes, grace: request.RemoteGrace, since: now}
 }
 
 func (s *fetchSizes) limit(node int32, now time.Time) fetchSize {
@@ -83,7 +82,7 @@ func (s *fetchSizes) limit(node int32, now time.Time) fetchSize {
 }
 
 // late lowers a node's limit after a request for so many bytes got no answer within its grace. If
-// longGrace has not helped, the next calls get remoteGrace again: a client may give up during
+// longGrace has not helped, the next calls get request.RemoteGrace again: a client may give up during
 // longGrace, and must still get the records of other nodes while this one hangs.
 func (s *fetchSizes) late(node int32, asked int, grace time.Duration, now time.Time) {
 	s.mu.Lock()
@@ -94,7 +93,7 @@ func (s *fetchSizes) late(node int32, asked int, grace time.Duration, now time.T
 	size := s.m[node].at(now)
 	size.bytes, size.until = max(min(size.bytes, asked/4), leastFetchSize), now.Add(fetchSizeLife)
 	if grace == longGrace {
-		size.grace, size.since = remoteGrace, now
+		size.grace, size.since = request.RemoteGrace, now
 	} else if now.Sub(size.since) >= longGraceAfter {
 		size.grace = longGrace
 	}
@@ -141,8 +140,8 @@ func (rf *remoteFetch) collect(ctx context.Context, nodes []int32) (node int32, 
 	b, left := rf.op.b, slices.Clone(nodes)
 	first = len(rf.op.reads)
 	for len(left) > 1 || len(left) == 1 && rf.op.holdsRemote() {
-		late, stop := clock.After(b.cfg.Clock, latePeer)
-		for len(left) > 0 && clock.Select(b.cfg.Clock, arrived, late) == 0 {
+		late, stop := clock.After(b.env.Clock, latePeer)
+		for len(left) > 0 && clock.Select(b.env.Clock, arrived, late) == 0 {
 			at := slices.Index(left, rf.takeArrived())
 			left = slices.Delete(left, at, at+1)
 		}
@@ -162,7 +161,7 @@ func (rf *remoteFetch) collect(ctx context.Context, nodes []int32) (node int32, 
 		b.fetchHeld.Release(int64(rf.giveUp()))
 	}
 	for range left {
-		clock.Select(b.cfg.Clock, arrived) // each call ends with ctx, or after its grace
+		clock.Select(b.env.Clock, arrived) // each call ends with ctx, or after its grace
 		rf.takeArrived()
 	}
 	return node, first
@@ -199,13 +198,13 @@ type peerAnswer struct {
 // longPoll sends a long poll to each node. arrived receives once for each answer, which
 // takeArrived then takes. end cancels the polls that are left, and waits until they have ended.
 func (rf *remoteFetch) longPoll(ctx context.Context, nodes []int32, wait time.Duration, minBytes int) (arrived <-chan struct{}, end func()) {
-	clk := rf.op.b.cfg.Clock
+	clk := rf.op.b.env.Clock
 	rf.answers = make(chan peerAnswer, len(nodes))
 	signal := make(chan struct{}, len(nodes)) // beside answers, because clock.Select takes no other type of channel
 	g := clock.Group{Clock: clk}
 	var cancels []context.CancelFunc
 	for _, node := range nodes {
-		limit := rf.op.b.proxied.sizes.limit(node, clk.Now())
+		limit := rf.op.b.sizes.limit(node, clk.Now())
 		req, may := rf.request(node, wait, minBytes, limit.bytes)
 		ctx, cancel := clock.WithTimeout(ctx, clk, wait+limit.grace)
 		cancels = append(cancels, cancel)
@@ -260,7 +259,7 @@ func (rf *remoteFetch) request(node int32, wait time.Duration, minBytes, maxByte
 			req.Topics = append(req.Topics, t)
 		}
 		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition, p.FetchOffset, p.PartitionMaxBytes = r.part.index, r.part.offset, r.part.maxBytes
+		p.Partition, p.FetchOffset, p.PartitionMaxBytes = r.part.Index, r.part.offset, r.part.maxBytes
 		p.CurrentLeaderEpoch, p.LastFetchedEpoch = r.part.currentEpoch, r.part.lastFetchedEpoch
 		req.Topics[at].Partitions = append(req.Topics[at].Partitions, p)
 	}
@@ -286,24 +285,24 @@ func (rf *remoteFetch) fitsInOrder(node int32) bool {
 
 func (rf *remoteFetch) ask(ctx context.Context, may access.Permit, node int32, req *kmsg.FetchRequest, grace time.Duration) (*kmsg.FetchResponse, error) {
 	b := rf.op.b
-	began := b.cfg.Clock.Now()
-	answer, err := b.askPeer(ctx, may, node, req)
-	took := b.cfg.Clock.Now().Sub(began)
+	began := b.env.Clock.Now()
+	answer, err := b.env.AskPeer(ctx, may, node, req)
+	took := b.env.Clock.Now().Sub(began)
 	if err != nil {
-		// The client may give up before remoteGrace is over.
-		if took >= time.Duration(req.MaxWaitMillis)*time.Millisecond+remoteGrace/2 {
-			b.proxied.sizes.late(node, int(req.MaxBytes), grace, began.Add(took))
+		// The client may give up before request.RemoteGrace is over.
+		if took >= time.Duration(req.MaxWaitMillis)*time.Millisecond+request.RemoteGrace/2 {
+			b.sizes.late(node, int(req.MaxBytes), grace, began.Add(took))
 		}
 		return nil, err
 	}
 	resp, got := answer.(*kmsg.FetchResponse), 0
-	if took < remoteGrace/4 {
+	if took < request.RemoteGrace/4 {
 		for _, t := range resp.Topics {
 			for i := range t.Partitions {
 				got += len(t.Partitions[i].RecordBatches)
 			}
 		}
-		b.proxied.sizes.quick(node, got)
+		b.sizes.quick(node, got)
 	}
 	return resp, nil
 }
@@ -316,20 +315,20 @@ func (rf *remoteFetch) take(node int32, resp *kmsg.FetchResponse, err error) {
 		if r.refused {
 			continue
 		}
-		r.err, r.res = kerr.NotLeaderForPartition, FetchResult{HighWatermark: -1, LastStable: -1, LogStart: -1}
+		r.err, r.res = kerr.NotLeaderForPartition, partition.FetchResult{HighWatermark: -1, LastStable: -1, LogStart: -1}
 		if err != nil || resp == nil {
 			continue
 		}
-		if p := fetched[partKey{id: r.topic.ID, index: r.part.index}]; p != nil {
+		if p := fetched[request.PartKey{ID: r.topic.ID, Index: r.part.Index}]; p != nil {
 			if r.err = kerr.TypedErrorForCode(p.ErrorCode); r.err == kerr.UnknownTopicID && rf.op.req.Version < 13 {
 				r.err = kerr.UnknownTopicOrPartition // Clients that name topics do not know UNKNOWN_TOPIC_ID.
 			}
-			r.res = FetchResult{Records: readableBy(rf.op.req.Version, p.RecordBatches), HighWatermark: p.HighWatermark, LastStable: p.LastStableOffset, LogStart: p.LogStartOffset}
+			r.res = partition.FetchResult{Records: readableBy(rf.op.req.Version, p.RecordBatches), HighWatermark: p.HighWatermark, LastStable: p.LastStableOffset, LogStart: p.LogStartOffset}
 			for _, a := range p.AbortedTransactions {
 				r.res.Aborted = append(r.res.Aborted, segment.AbortedTxn{ProducerID: a.ProducerID, First: a.FirstOffset})
 			}
 			if p.DivergingEpoch.Epoch >= 0 && p.ErrorCode == 0 {
-				r.res.Diverging = &EpochEnd{Epoch: p.DivergingEpoch.Epoch, EndOffset: p.DivergingEpoch.EndOffset}
+				r.res.Diverging = &partition.EpochEnd{Epoch: p.DivergingEpoch.Epoch, EndOffset: p.DivergingEpoch.EndOffset}
 			}
 			end := p.HighWatermark
 			if rf.op.committed {
@@ -413,14 +412,14 @@ func fetchedEnd(batches []byte) (end int64) {
 }
 
 // fetchedParts returns the partitions of a node's answer, which may be nil.
-func fetchedParts(resp *kmsg.FetchResponse) map[partKey]*kmsg.FetchResponseTopicPartition {
+func fetchedParts(resp *kmsg.FetchResponse) map[request.PartKey]*kmsg.FetchResponseTopicPartition {
 	if resp == nil {
 		return nil
 	}
-	parts := map[partKey]*kmsg.FetchResponseTopicPartition{}
+	parts := map[request.PartKey]*kmsg.FetchResponseTopicPartition{}
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
-			parts[partKey{id: t.TopicID, index: t.Partitions[i].Partition}] = &t.Partitions[i]
+			parts[request.PartKey{ID: t.TopicID, Index: t.Partitions[i].Partition}] = &t.Partitions[i]
 		}
 	}
 	return parts

@@ -14,12 +14,13 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/cluster/metadata/metadatatest"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // behind is the cluster as a node sees it whose metadata is out of date.
 type behind struct {
-	Cluster
+	request.Cluster
 	img *metadata.Image
 }
 
@@ -31,7 +32,7 @@ func (b behind) Image() *metadata.Image { return b.img }
 func TestOneAddressNamesADeletedTopicAsTheClientDoes(t *testing.T) {
 	f := newFleet(t, 2)
 	topic := f.topic("t", 1, 2)
-	f.nodes[1].b.cfg.Cluster = behind{f.nodes[1], f.nodes[1].Image()} // It has yet to hear of the deletion.
+	f.nodes[1].b.env.Cluster = behind{f.nodes[1], f.nodes[1].Image()} // It has yet to hear of the deletion.
 	f.editImage(func(img *metadata.Image) { metadatatest.Delete(img, topic.Name) })
 	for version, want := range map[int16]int16{12: 3, 13: 100} {
 		if p := firstFetched(t, ask[*kmsg.FetchResponse](f.nodes[1].dial(t, "one"), version, fetchReq(topic, 0, 0))); p.ErrorCode != want {
@@ -55,21 +56,21 @@ func remoteRecords(t *testing.T) (*fleetNode, *metadata.Topic) {
 func TestAForwardedFetchKeepsToTheMemoryThatIsLeft(t *testing.T) {
 	n, topic := remoteRecords(t)
 	c, req := n.dial(t, "one"), fetchReq(topic, 0, 0, 0, 0)
-	const others = 12<<20 - minFetchBytes
-	n.b.fetchHeld.Add(others + minFetchBytes)
+	const others = 12<<20 - request.MinFetchBytes
+	n.b.fetchHeld.Add(others + request.MinFetchBytes)
 	corr := c.send(12, req)
 	until(t, "it waits", func() bool { return n.b.fetchHeld.Waiting() == 1 })
 	if more := n.b.fetchHeld.InUse() - 12<<20; more != 0 {
 		t.Fatalf("a fetch that waits for memory holds %d bytes beyond the limit", more)
 	}
-	n.b.fetchHeld.Release(minFetchBytes)
+	n.b.fetchHeld.Release(request.MinFetchBytes)
 	got := sizes(recv[*kmsg.FetchResponse](c, corr, req))
-	if all := got[0] + got[1] + got[2]; all == 0 || all > minFetchBytes {
+	if all := got[0] + got[1] + got[2]; all == 0 || all > request.MinFetchBytes {
 		t.Errorf("%d bytes with nearly all memory held by others", all)
 	}
 	until(t, "given back", func() bool { return n.b.fetchHeld.InUse() == others })
 
-	n.b.fetchHeld.Add(minFetchBytes)
+	n.b.fetchHeld.Add(request.MinFetchBytes)
 	n.b.Drain() // ends the wait for memory
 	for _, p := range ask[*kmsg.FetchResponse](c, 12, req).Topics[0].Partitions {
 		if p.ErrorCode != 0 || p.HighWatermark != 10 || len(p.RecordBatches) > 0 {
@@ -128,7 +129,7 @@ func TestAForwardedFetchKeepsToTheMemoryThatIsLeftWhenItsAnswerComes(t *testing.
 	for free, want := range map[int64]int{0: 0, 1: 1, 1_550_000: 15, 4 << 20: 30} {
 		n, topic := remoteRecords(t)
 		others := 12<<20 - free
-		n.b.cfg.Forwarder = meanwhile{n.b.cfg.Forwarder, func() { n.b.fetchHeld.Add(others) }}
+		n.b.env.Forwarder = meanwhile{n.b.env.Forwarder, func() { n.b.fetchHeld.Add(others) }}
 		c, req := n.dial(t, "one"), fetchReq(topic, 0, 0, 0, 0)
 		corr := c.send(12, req)
 		if free == 0 {
@@ -160,12 +161,12 @@ func TestAForwardedFetchDoesNotHoldScarceMemoryForALateNode(t *testing.T) {
 	corr := c.send(12, req)
 	until(t, "node 3 waits for memory", func() bool { return late.Waiting() == 1 })
 	until(t, "the records of node 2 are held", func() bool { return held.InUse() > 0 })
-	held.Add(limit - minFetchBytes)
+	held.Add(limit - request.MinFetchBytes)
 	other, local := n.dial(t, "one"), fetchReq(topic, 0, 0)
 	otherCorr := other.send(12, local)
 	until(t, "a local fetch waits for memory", func() bool { return held.Waiting() == 1 })
 
-	n.b.cfg.Clock.(*clock.Sim).Advance(time.Second)
+	n.b.env.Clock.(*clock.Sim).Advance(time.Second)
 	until(t, "the local fetch gets memory", func() bool { return held.Waiting() == 0 })
 	if got := sizes(recv[*kmsg.FetchResponse](c, corr, req)); got[1] == 0 {
 		t.Errorf("bytes of the partitions: %d", got)
@@ -173,7 +174,7 @@ func TestAForwardedFetchDoesNotHoldScarceMemoryForALateNode(t *testing.T) {
 	if got := sizes(recv[*kmsg.FetchResponse](other, otherCorr, local)); got[0] == 0 {
 		t.Error("the local fetch has no records")
 	}
-	until(t, "given back", func() bool { return held.InUse() == limit-minFetchBytes })
+	until(t, "given back", func() bool { return held.InUse() == limit-request.MinFetchBytes })
 }
 
 // slow holds back the calls to one node until open is closed.
@@ -197,7 +198,7 @@ func (s slow) Call(ctx context.Context, node int32, method uint16, body []byte) 
 // Clients and sessions put the partitions first that got no records. So no partition starves as
 // long as scarce memory goes to the first partition with records, however slow its node is.
 func TestScarceMemoryGoesToTheFirstPartitionWithRecords(t *testing.T) {
-	const limit, others = 12 << 20, 12<<20 - minFetchBytes
+	const limit, others = 12 << 20, 12<<20 - request.MinFetchBytes
 	for name, tc := range map[string]struct{ late, idle bool }{
 		"its node answers second":       {},
 		"its node is late":              {late: true},
@@ -209,10 +210,10 @@ func TestScarceMemoryGoesToTheFirstPartitionWithRecords(t *testing.T) {
 				c.FetchHeldBytes, c.Forwarder = limit, slow{c.Forwarder, 3, open}
 			})
 			topic, n := f.topic("t", 3), f.nodes[1]
-			fillPart(t, f, topic, 1, 1, minFetchBytes*2/3)
+			fillPart(t, f, topic, 1, 1, request.MinFetchBytes*2/3)
 			want := 1
 			if !tc.idle {
-				fillPart(t, f, topic, 2, 1, minFetchBytes*2/3)
+				fillPart(t, f, topic, 2, 1, request.MinFetchBytes*2/3)
 				want = 0
 			}
 			n.hosted = func(string, int32) bool { return false }
@@ -229,7 +230,7 @@ func TestScarceMemoryGoesToTheFirstPartitionWithRecords(t *testing.T) {
 			if tc.late {
 				go held.Acquire(t.Context(), limit, time.Hour, nil)
 				until(t, "another claim waits", func() bool { return held.Waiting() == 1 })
-				n.b.cfg.Clock.(*clock.Sim).Advance(latePeer)
+				n.b.env.Clock.(*clock.Sim).Advance(latePeer)
 				until(t, "the records are given up", func() bool { return held.InUse() == others })
 			}
 			close(open)
@@ -271,7 +272,7 @@ func TestAForwardedFetchKeepsTheOrderOfItsPartitions(t *testing.T) {
 	for offset := range int64(5) {
 		fillPart(t, f, a, 1, 1, 100)
 		resp := ask[*kmsg.FetchResponse](c, 13, req)
-		if p := fetchedParts(resp)[partKey{id: b.ID, index: 0}]; p != nil && len(p.RecordBatches) > 0 {
+		if p := fetchedParts(resp)[request.PartKey{ID: b.ID, Index: 0}]; p != nil && len(p.RecordBatches) > 0 {
 			return
 		}
 		req = fetchReq(a, 0, 0, offset+1)
@@ -304,8 +305,8 @@ func (l narrow) Call(ctx context.Context, node int32, method uint16, body []byte
 // time, a consumer with a backlog must still advance.
 func TestAForwardedFetchAdvancesOverASlowLink(t *testing.T) {
 	n, topic := remoteRecords(t)
-	link := narrow{n.b.cfg.Forwarder, n.b.cfg.Clock.(*clock.Sim), new(atomic.Int64)}
-	n.b.cfg.Forwarder = link
+	link := narrow{n.b.env.Forwarder, n.b.env.Clock.(*clock.Sim), new(atomic.Int64)}
+	n.b.env.Forwarder = link
 	c := n.dial(t, "one")
 	fetch := func() (bytes int) {
 		for _, size := range sizes(ask[*kmsg.FetchResponse](c, 12, fetchReq(topic, 0, 0, 0, 0))) {
@@ -345,8 +346,8 @@ func TestALargeBatchIsFetchedOverASlowLink(t *testing.T) {
 	topic, n := f.topic("t", 1, 2), f.nodes[1]
 	fillPart(t, f, topic, 0, 1, 1_000_000)
 	n.hosted = func(string, int32) bool { return false }
-	link := narrow{n.b.cfg.Forwarder, n.b.cfg.Clock.(*clock.Sim), new(atomic.Int64)}
-	n.b.cfg.Forwarder = link
+	link := narrow{n.b.env.Forwarder, n.b.env.Clock.(*clock.Sim), new(atomic.Int64)}
+	n.b.env.Forwarder = link
 	c := n.dial(t, "one")
 	fetch := func() (bytes int, took time.Duration) {
 		began := link.clock.Now()
@@ -367,7 +368,7 @@ func TestALargeBatchIsFetchedOverASlowLink(t *testing.T) {
 	link.rate.Store(1)
 	for range 3 {
 		_, first := fetch()
-		if _, second := fetch(); min(first, second) > remoteGrace {
+		if _, second := fetch(); min(first, second) > request.RemoteGrace {
 			t.Fatalf("two fetches in a row took %v and %v", first, second)
 		}
 	}
@@ -425,7 +426,7 @@ func TestEachOfManyForwardedPartitionsGetsItsTurn(t *testing.T) {
 		req := fetchReq(busy, 0)
 		req.Topics, req.SessionID, req.SessionEpoch = named, session, epoch
 		resp := ask[*kmsg.FetchResponse](c, 13, req)
-		p := fetchedParts(resp)[partKey{id: large.ID}]
+		p := fetchedParts(resp)[request.PartKey{ID: large.ID}]
 		return resp.SessionID, p != nil && len(p.RecordBatches) > 0
 	}
 	var grouped, mixed []kmsg.FetchRequestTopic // the idle partitions

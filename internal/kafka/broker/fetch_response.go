@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/kafka/payload"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
@@ -18,8 +19,8 @@ import (
 // been sent.
 var fetchBuffers = sync.Pool{New: func() any { b := make([]byte, 0, fetchBuffer); return &b }}
 
-// fetchBuffer is a little more than the largest batch that a topic takes by default.
-const fetchBuffer = 1<<20 + 64<<10
+// fetchBuffer is the size of a new buffer.
+const fetchBuffer = request.MinFetchBytes
 
 // fetchPooledMax is the size of the largest buffer that goes back to the pool.
 const fetchPooledMax = 8 << 20
@@ -105,10 +106,27 @@ type spanAt struct {
 	span        *segment.Span
 }
 
-func (f *fetchResponse) free() {
+// Release implements request.HeldResponse.
+func (f *fetchResponse) Release() {
 	if f.op != nil {
 		f.op.free(true)
 	}
+}
+
+// AppendTo implements kmsg.Response. It grows dst once, or a response of many partitions would be
+// copied several times.
+func (f *fetchResponse) AppendTo(dst []byte) []byte {
+	return f.FetchResponse.AppendTo(slices.Grow(dst, f.encodedBound()))
+}
+
+// AppendParts implements request.HeldResponse.
+func (f *fetchResponse) AppendParts(dst []byte) (encoded []byte, parts []payload.Part) {
+	large := f.takeLarge()
+	encoded = f.AppendTo(dst)
+	if len(large) == 0 {
+		return encoded, nil
+	}
+	return encoded, splice(encoded, large, f.IsFlexible())
 }
 
 // spliceMin is the size from which records are sent from the buffer that they were read into. It is

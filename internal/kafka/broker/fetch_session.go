@@ -14,6 +14,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // In a fetch session (KIP-227) a client names its partitions once, and later only its changes to
@@ -32,7 +33,7 @@ const sessionIdle = 2 * time.Minute
 
 // fetchPart is one partition of a fetch, with its session's record of the last answer.
 type fetchPart struct {
-	partKey
+	request.PartKey
 	offset           int64
 	maxBytes         int32
 	currentEpoch     int32
@@ -44,9 +45,9 @@ type fetchPart struct {
 	reported reportedError
 }
 
-func newFetchPart(k partKey, p *kmsg.FetchRequestTopicPartition) fetchPart {
+func newFetchPart(k request.PartKey, p *kmsg.FetchRequestTopicPartition) fetchPart {
 	return fetchPart{
-		partKey: k, offset: p.FetchOffset, maxBytes: p.PartitionMaxBytes,
+		PartKey: k, offset: p.FetchOffset, maxBytes: p.PartitionMaxBytes,
 		currentEpoch: p.CurrentLeaderEpoch, lastFetchedEpoch: p.LastFetchedEpoch, hw: -1, logStart: -1,
 	}
 }
@@ -58,7 +59,7 @@ type session struct {
 
 	mu    sync.Mutex
 	epoch int32 // of the next request
-	parts map[partKey]*fetchPart
+	parts map[request.PartKey]*fetchPart
 	order []*fetchPart // those that had records in the last answer are at the end, so that every partition gets its turn
 	peak  int          // the most partitions that parts has had
 
@@ -131,8 +132,8 @@ func (sc *sessionCache) plan(req *kmsg.FetchRequest) (*plan, *kerr.Error) {
 // counts.
 func requested(req *kmsg.FetchRequest, byID bool) []fetchPart {
 	var out []fetchPart
-	seen := map[partKey]int{}
-	eachRequested(req, byID, func(k partKey, p *kmsg.FetchRequestTopicPartition) {
+	seen := map[request.PartKey]int{}
+	eachRequested(req, byID, func(k request.PartKey, p *kmsg.FetchRequestTopicPartition) {
 		if i, ok := seen[k]; ok {
 			out[i] = newFetchPart(k, p)
 			return
@@ -143,7 +144,7 @@ func requested(req *kmsg.FetchRequest, byID bool) []fetchPart {
 	return out
 }
 
-func eachRequested(req *kmsg.FetchRequest, byID bool, fn func(partKey, *kmsg.FetchRequestTopicPartition)) {
+func eachRequested(req *kmsg.FetchRequest, byID bool, fn func(request.PartKey, *kmsg.FetchRequestTopicPartition)) {
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
@@ -152,11 +153,11 @@ func eachRequested(req *kmsg.FetchRequest, byID bool, fn func(partKey, *kmsg.Fet
 	}
 }
 
-func keyOf(byID bool, name string, id [16]byte, index int32) partKey {
+func keyOf(byID bool, name string, id [16]byte, index int32) request.PartKey {
 	if byID {
-		return partKey{id: id, index: index}
+		return request.PartKey{ID: id, Index: index}
 	}
-	return partKey{topic: name, index: index}
+	return request.PartKey{Topic: name, Index: index}
 }
 
 // update applies an incremental request. A session that would exceed limit partitions ends: the
@@ -170,7 +171,7 @@ func (s *session) update(req *kmsg.FetchRequest, byID bool, limit int) (*plan, *
 	}
 	s.epoch = nextEpoch(s.epoch)
 	full := false
-	eachRequested(req, byID, func(k partKey, rp *kmsg.FetchRequestTopicPartition) {
+	eachRequested(req, byID, func(k request.PartKey, rp *kmsg.FetchRequestTopicPartition) {
 		part := newFetchPart(k, rp)
 		if have := s.parts[k]; have != nil {
 			part.hw, part.logStart = have.hw, have.logStart
@@ -202,7 +203,7 @@ func (s *session) update(req *kmsg.FetchRequest, byID bool, limit int) (*plan, *
 	if forgotten {
 		kept := s.order[:0]
 		for _, p := range s.order {
-			if s.parts[p.partKey] == p {
+			if s.parts[p.PartKey] == p {
 				kept = append(kept, p)
 			}
 		}
@@ -223,9 +224,9 @@ func (s *session) shrinkLocked() {
 		return
 	}
 	s.peak, s.order = len(s.order), append([]*fetchPart(nil), s.order...)
-	s.parts = make(map[partKey]*fetchPart, len(s.order))
+	s.parts = make(map[request.PartKey]*fetchPart, len(s.order))
 	for _, p := range s.order {
-		s.parts[p.partKey] = p
+		s.parts[p.PartKey] = p
 	}
 }
 
@@ -240,10 +241,10 @@ func nextEpoch(e int32) int32 {
 func (s *session) answered(reads []fetchRead) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var withRecords map[partKey]bool
+	var withRecords map[request.PartKey]bool
 	for i := range reads {
 		r := &reads[i]
-		p := s.parts[r.part.partKey]
+		p := s.parts[r.part.PartKey]
 		if p == nil {
 			continue
 		}
@@ -254,9 +255,9 @@ func (s *session) answered(reads []fetchRead) {
 		p.hw, p.logStart = r.res.HighWatermark, r.res.LogStart
 		if r.size() > 0 {
 			if withRecords == nil {
-				withRecords = map[partKey]bool{}
+				withRecords = map[request.PartKey]bool{}
 			}
-			withRecords[p.partKey] = true
+			withRecords[p.PartKey] = true
 		}
 	}
 	if len(withRecords) == 0 || len(withRecords) == len(s.order) {
@@ -264,12 +265,12 @@ func (s *session) answered(reads []fetchRead) {
 	}
 	order := make([]*fetchPart, 0, len(s.order))
 	for _, p := range s.order {
-		if !withRecords[p.partKey] {
+		if !withRecords[p.PartKey] {
 			order = append(order, p)
 		}
 	}
 	for _, p := range s.order {
-		if withRecords[p.partKey] {
+		if withRecords[p.PartKey] {
 			order = append(order, p)
 		}
 	}
@@ -288,10 +289,10 @@ func (sc *sessionCache) create(parts []fetchPart, byID bool) *session {
 		}
 		sc.dropLocked(oldest.Value.(*session))
 	}
-	s := &session{byID: byID, epoch: 1, parts: make(map[partKey]*fetchPart, len(parts)), used: now, counted: len(parts)}
+	s := &session{byID: byID, epoch: 1, parts: make(map[request.PartKey]*fetchPart, len(parts)), used: now, counted: len(parts)}
 	for i := range parts {
 		p := parts[i]
-		s.parts[p.partKey] = &p
+		s.parts[p.PartKey] = &p
 		s.order = append(s.order, &p)
 	}
 	for s.id == 0 || sc.byID[s.id] != nil {

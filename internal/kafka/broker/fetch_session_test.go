@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // sessionClient fetches in a session.
@@ -210,7 +211,7 @@ func sessionReq(id, epoch int32, parts int) *kmsg.FetchRequest {
 
 func TestFetchSessionsAreBoundedAndIdleOnesReplaced(t *testing.T) {
 	clk := clock.NewSim(time.Unix(1_700_000_000, 0))
-	m, err := newMetrics(nil)
+	m, err := newMetrics(&request.Env{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,7 +23,7 @@ const (
 // most, because its client would give up and send the records again. It does not wait if that would
 // keep much memory from other clients.
 func (c *produceCall) awaitQuota(ctx context.Context) {
-	b, rc, clk := c.b, c.rc, c.b.cfg.Clock
+	b, rc, clk := c.b, c.rc, c.b.env.Clock
 	budget := rc.Quota.Budget(quota.ProduceRate)
 	if !budget.Limited() {
 		return
@@ -32,12 +32,12 @@ func (c *produceCall) awaitQuota(ctx context.Context) {
 	if wait <= 0 {
 		return
 	}
-	defer b.waiting.Add(-rc.memory)
-	if b.waiting.Add(rc.memory) > int64(b.cfg.DecodedBytes/waitingShare) {
+	defer b.waiting.Add(-rc.Memory)
+	if b.waiting.Add(rc.Memory) > int64(b.cfg.DecodedBytes/waitingShare) {
 		return
 	}
 	defer rc.Quota.Rest(rc.Quota.Begin())
 	over, stop := clock.After(clk, wait)
 	defer stop()
-	clock.Select(clk, over, b.draining.ch, ctx.Done())
+	clock.Select(clk, over, b.env.Draining, ctx.Done())
 }

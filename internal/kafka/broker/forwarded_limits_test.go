@@ -24,6 +24,7 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
@@ -54,15 +55,15 @@ func (a answering) Call(ctx context.Context, node int32, method uint16, body []b
 }
 
 func (n *fleetNode) alwaysGets(resp kmsg.Response) {
-	n.b.cfg.Forwarder = answering{n, kmsg.Key(resp.Key()), func(context.Context, kmsg.Request) (kmsg.Response, error) {
+	n.b.env.Forwarder = answering{n, kmsg.Key(resp.Key()), func(context.Context, kmsg.Request) (kmsg.Response, error) {
 		own := reflect.New(reflect.TypeOf(resp).Elem()) // concurrent calls each set the version
 		own.Elem().Set(reflect.ValueOf(resp).Elem())
 		return own.Interface().(kmsg.Response), nil
 	}}
 }
 
-func oneAddressRequest(req kmsg.Request) *RequestContext {
-	return &RequestContext{Key: req.Key(), Version: req.GetVersion(), Mode: ListenerConfig{OneAddress: true}}
+func oneAddressRequest(req kmsg.Request) *request.Context {
+	return &request.Context{Key: req.Key(), Version: req.GetVersion(), Mode: request.ListenerConfig{OneAddress: true}}
 }
 
 func manyProducers(n int) (kmsg.Request, kmsg.Response) {
@@ -125,9 +126,9 @@ func TestLargeAnswersOfOtherNodesCount(t *testing.T) {
 		{&kmsg.ListTransactionsRequest{}, &kmsg.ListTransactionsResponse{TransactionStates: slices.Repeat([]listedTransaction{{TransactionalID: text}}, items)}},
 	} {
 		n.alwaysGets(c.answer)
-		n.b.answers = capacity.NewLimit(clock.NewSim(time.Unix(0, 0)), size)
-		n.b.answers.Add(size)
-		name, rc, before := apiName(c.req.Key()), oneAddressRequest(c.req), liveHeap()
+		n.b.env.Answers = capacity.NewLimit(clock.NewSim(time.Unix(0, 0)), size)
+		n.b.env.Answers.Add(size)
+		name, rc, before := request.APIName(c.req.Key()), oneAddressRequest(c.req), liveHeap()
 		var resp kmsg.Response
 		done := make(chan error, 1)
 		go func() {
@@ -135,17 +136,17 @@ func TestLargeAnswersOfOtherNodesCount(t *testing.T) {
 			resp, err = apis[c.req.Key()].handle(n.b, t.Context(), rc, c.req)
 			done <- err
 		}()
-		until(t, "waits or is answered", func() bool { return n.b.answers.Waiting()+len(done) > 0 })
+		until(t, "waits or is answered", func() bool { return n.b.env.Answers.Waiting()+len(done) > 0 })
 		if kept := liveHeap() - before; kept > size/2 {
 			t.Errorf("%s keeps %d bytes while there is no memory", name, kept)
 		}
-		n.b.answers.Release(size)
+		n.b.env.Answers.Release(size)
 		if err := <-done; err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
 		resp.SetVersion(rc.Version)
-		if got := len(resp.AppendTo(nil)); got < size/2 || rc.held < size || rc.held != n.b.answers.InUse() {
-			t.Errorf("%s holds %d of the %d bytes in use, for an answer of %d", name, rc.held, n.b.answers.InUse(), got)
+		if got := len(resp.AppendTo(nil)); got < size/2 || rc.Reserved() < size || rc.Reserved() != n.b.env.Answers.InUse() {
+			t.Errorf("%s holds %d of the %d bytes in use, for an answer of %d", name, rc.Reserved(), n.b.env.Answers.InUse(), got)
 		}
 	}
 }
@@ -173,9 +174,9 @@ func TestTwoNodesDoNotWaitForEachOthersMemory(t *testing.T) {
 	var calls, requests sync.WaitGroup
 	for id := int32(1); id <= 2; id++ {
 		n, name := f.nodes[id], idOf(id, "g")
-		n.b.answers = capacity.NewLimit(clock.System{}, 100<<10) // for one group's offsets
+		n.b.env.Answers = capacity.NewLimit(clock.System{}, 100<<10) // for one group's offsets
 		calls.Add(1)
-		n.b.cfg.Forwarder = gathered{n, sync.OnceFunc(calls.Done), &calls}
+		n.b.env.Forwarder = gathered{n, sync.OnceFunc(calls.Done), &calls}
 		c := n.dial(t)
 		findCoordinator(c, 4, name)
 		topic := kmsg.OffsetCommitRequestTopic{Topic: "t"}
@@ -192,7 +193,7 @@ func TestTwoNodesDoNotWaitForEachOthersMemory(t *testing.T) {
 		requests.Go(func() {
 			req := &kmsg.OffsetFetchRequest{Version: 8, Groups: slices.Clone(groups)}
 			rc := oneAddressRequest(req)
-			defer n.b.releaseAbove(rc, 0)
+			defer n.b.env.ReleaseAbove(rc, 0)
 			resp, err := handleOffsetFetch(n.b, t.Context(), rc, req)
 			if err != nil {
 				t.Errorf("node %d: %v", id, err)
@@ -207,7 +208,7 @@ func TestTwoNodesDoNotWaitForEachOthersMemory(t *testing.T) {
 	}
 	requests.Wait()
 	for id, n := range f.nodes {
-		if own, others := n.b.answers.InUse(), n.b.proxied.answers.InUse(); own != 0 || others != 0 {
+		if own, others := n.b.env.Answers.InUse(), n.b.env.PeerAnswers.InUse(); own != 0 || others != 0 {
 			t.Errorf("node %d holds %d bytes for its clients, and %d for other nodes", id, own, others)
 		}
 	}
@@ -218,9 +219,9 @@ func TestTheSearchForAHangingTransactionGivesItsMemoryBack(t *testing.T) {
 	f.coordinateTransactions(t)
 	f.topic(txn.Topic, 1, 1)
 	n, open := f.nodes[2], listedTransaction{TransactionalID: strings.Repeat("x", maxTransactionalID), TransactionState: "Ongoing"}
-	n.alwaysGets(&kmsg.ListTransactionsResponse{TransactionStates: slices.Repeat([]listedTransaction{open}, decodedMin/maxTransactionalID)})
-	if ended, err := n.b.EndHanging(t.Context(), 0, partition.ProducerState{}); ended || err != nil || n.b.answers.InUse() != 0 {
-		t.Errorf("ended: %v, %v; %d bytes are held", ended, err, n.b.answers.InUse())
+	n.alwaysGets(&kmsg.ListTransactionsResponse{TransactionStates: slices.Repeat([]listedTransaction{open}, request.DecodedMin/maxTransactionalID)})
+	if ended, err := n.b.EndHanging(t.Context(), 0, partition.ProducerState{}); ended || err != nil || n.b.env.Answers.InUse() != 0 {
+		t.Errorf("ended: %v, %v; %d bytes are held", ended, err, n.b.env.Answers.InUse())
 	}
 }
 
@@ -237,12 +238,12 @@ func TestAnAnswerThatIsTooLargeToForwardIsLogged(t *testing.T) {
 		return ask[*kmsg.OffsetCommitResponse](c, 8, commit).Topics[0].Partitions[0].ErrorCode == 0
 	})
 	var log bytes.Buffer
-	n.b.log = slog.New(slog.NewTextHandler(&log, nil))
+	n.b.env.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	req := &kmsg.OffsetFetchRequest{Version: 7, Group: id, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: make([]int32, transport.MaxBodyBytes/4000+1)}}}
-	if _, err := f.nodes[1].b.askPeer(t.Context(), access.OwnPermit, 2, req); err == nil || !strings.Contains(log.String(), "ask for less") {
+	if _, err := f.nodes[1].b.env.AskPeer(t.Context(), access.OwnPermit, 2, req); err == nil || !strings.Contains(log.String(), "ask for less") {
 		t.Errorf("%v, and the log has %q", err, log.String())
 	}
-	if held := n.b.proxied.answers.InUse(); held != 0 {
+	if held := n.b.env.PeerAnswers.InUse(); held != 0 {
 		t.Errorf("%d bytes are held", held)
 	}
 }
@@ -250,12 +251,12 @@ func TestAnAnswerThatIsTooLargeToForwardIsLogged(t *testing.T) {
 // A connection between nodes carries 8,192 calls at a time. Further calls wait, also those of the
 // controller and of transactions.
 func TestForwardedLongPollsLeaveRoomForOtherCalls(t *testing.T) {
-	const fetches = 8192 - maxProxied
+	const fetches = 8192 - request.MaxGroupCalls
 	f := newDryFleet(t, 2)
 	topic, n := f.topic("t", 1, 2), f.nodes[1]
 	n.hosted = func(string, int32) bool { return false }
 	var polls, answered atomic.Int32
-	n.b.cfg.Forwarder = answering{n, kmsg.Fetch, func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	n.b.env.Forwarder = answering{n, kmsg.Fetch, func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 		if req.(*kmsg.FetchRequest).MaxWaitMillis > 0 {
 			polls.Add(1)
 			<-ctx.Done()
@@ -276,7 +277,7 @@ func TestForwardedLongPollsLeaveRoomForOtherCalls(t *testing.T) {
 				rc := oneAddressRequest(req)
 				rc.Received = time.Now()
 				resp, _ := handleFetch(n.b, ctx, rc, req)
-				resp.(*fetchResponse).free()
+				resp.(*fetchResponse).Release()
 				answered.Add(1)
 			})
 		}
@@ -296,7 +297,7 @@ func TestNoPermissionFollowsFromTheSilenceOfANode(t *testing.T) {
 	f, login := governed(t, 2, "root", "operator")
 	f.allow("operator", auth.Alter, auth.Cluster, auth.ClusterName)
 	n := f.nodes[1]
-	n.b.cfg.Forwarder = answering{n, kmsg.DescribeConfigs, func(context.Context, kmsg.Request) (kmsg.Response, error) {
+	n.b.env.Forwarder = answering{n, kmsg.DescribeConfigs, func(context.Context, kmsg.Request) (kmsg.Response, error) {
 		return nil, transport.ErrUnknownOutcome
 	}}
 	if got := login("operator").setPassword("rescue"); got != kerr.RequestTimedOut.Code {

@@ -65,7 +65,7 @@ func TestAFetchSessionGivesBackTheMemoryOfForgottenPartitions(t *testing.T) {
 		}
 		p, _ = sessions.plan(&kmsg.FetchRequest{Version: 12, SessionID: id, SessionEpoch: epoch + 1, ForgottenTopics: []kmsg.FetchRequestForgottenTopic{forget}})
 	}
-	if len(p.parts) != 1 || p.session.parts[p.parts[0].partKey] != p.session.order[0] {
+	if len(p.parts) != 1 || p.session.parts[p.parts[0].PartKey] != p.session.order[0] {
 		t.Errorf("the session has %d partitions", len(p.parts))
 	}
 	if kept := liveHeap() - before; kept > 5*parts {

@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // forwardingToGroups returns a node that forwards all requests of groups.
@@ -53,10 +54,10 @@ func TestAllPartsOfGroupsAnswersCount(t *testing.T) {
 			t.Fatal(err)
 		}
 		resp.SetVersion(rc.Version)
-		if size := int64(len(resp.AppendTo(nil))); size < decodedMin || rc.held < size*99/100 {
-			t.Errorf("case %d: %s holds %d bytes for an answer of %d", i, apiName(rc.Key), rc.held, size)
+		if size := int64(len(resp.AppendTo(nil))); size < request.DecodedMin || rc.Reserved() < size*99/100 {
+			t.Errorf("case %d: %s holds %d bytes for an answer of %d", i, request.APIName(rc.Key), rc.Reserved(), size)
 		}
-		n.b.releaseAbove(rc, 0)
+		n.b.env.ReleaseAbove(rc, 0)
 	}
 }
 
@@ -65,8 +66,8 @@ func TestFewForwardedAssignmentsWaitForMemory(t *testing.T) {
 	const size, requests = 100_000, 10
 	n, stopped := forwardingToGroups(t), clock.NewSim(time.Unix(0, 0))
 	n.alwaysGets(&kmsg.SyncGroupResponse{MemberAssignment: make([]byte, size)})
-	n.b.answers, n.b.built = capacity.NewLimit(stopped, requests*size), capacity.NewLimit(stopped, 2*size)
-	n.b.answers.Add(requests * size)
+	n.b.env.Answers, n.b.env.Built = capacity.NewLimit(stopped, requests*size), capacity.NewLimit(stopped, 2*size)
+	n.b.env.Answers.Add(requests * size)
 	ended := make(chan error, requests)
 	var all sync.WaitGroup
 	for range requests {
@@ -76,13 +77,13 @@ func TestFewForwardedAssignmentsWaitForMemory(t *testing.T) {
 			ended <- err
 		})
 	}
-	until(t, "all wait or have ended", func() bool { return n.b.answers.Waiting()+len(ended) == requests })
-	if waiting := n.b.answers.Waiting(); waiting != 2 {
+	until(t, "all wait or have ended", func() bool { return n.b.env.Answers.Waiting()+len(ended) == requests })
+	if waiting := n.b.env.Answers.Waiting(); waiting != 2 {
 		t.Errorf("%d answers wait", waiting)
 	}
-	n.b.answers.Release(requests * size)
+	n.b.env.Answers.Release(requests * size)
 	all.Wait()
-	if held, built := n.b.answers.InUse(), n.b.built.InUse(); held != 2*size || built != 0 {
+	if held, built := n.b.env.Answers.InUse(), n.b.env.Built.InUse(); held != 2*size || built != 0 {
 		t.Errorf("%d bytes are held for answers, and %d for waiting ones", held, built)
 	}
 }

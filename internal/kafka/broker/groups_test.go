@@ -38,11 +38,11 @@ func (l *fleetLog) EndTransaction(uint64, partition.Ending, func(int64, error)) 
 }
 
 func (l *fleetLog) Append(_ uint64, b []byte, done func(int64, error)) {
-	(&fakePart{l.node, l.part}).Produce(b, func(r ProduceResult) { done(r.BaseOffset, r.Err) })
+	(&fakePart{l.node, l.part}).Produce(b, func(r partition.ProduceResult) { done(r.BaseOffset, r.Err) })
 }
 func (l *fleetLog) Barrier(done func(error)) { done(nil) }
 func (l *fleetLog) Read(offset int64, maxBytes int, _ []byte) ([]byte, error) {
-	r, err := (&fakePart{l.node, l.part}).Fetch(FetchRequest{Offset: offset, MaxBytes: maxBytes, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
+	r, err := (&fakePart{l.node, l.part}).Fetch(partition.FetchRequest{Offset: offset, MaxBytes: maxBytes, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
 	return r.Records, err
 }
 func (l *fleetLog) Bounds() (int64, int64) { return 0, (&fakePart{l.node, l.part}).HighWatermark() }

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
@@ -21,8 +22,8 @@ func (b *Broker) EndHanging(ctx context.Context, raftGroup uint64, producer part
 	req := kmsg.NewPtrListTransactionsRequest()
 	req.SetVersion(1)
 	req.ProducerIDFilters, req.DurationFilterMillis = []int64{producer.ID}, -1
-	rc := &RequestContext{Key: req.Key(), Version: 1, Mode: ListenerConfig{OneAddress: true}}
-	defer b.releaseAbove(rc, 0)
+	rc := &request.Context{Key: req.Key(), Version: 1, Mode: request.ListenerConfig{OneAddress: true}}
+	defer b.env.ReleaseAbove(rc, 0)
 	known, err := b.listTransactions(ctx, rc, req)
 	if err != nil {
 		return false, err
@@ -32,7 +33,7 @@ func (b *Broker) EndHanging(ctx context.Context, raftGroup uint64, producer part
 			return false, nil
 		}
 	}
-	_, err = wait(b, ctx, b.cfg.RequestTimeout, func(done func(struct{}, error)) {
+	_, err = request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func(struct{}, error)) {
 		e := partition.Ending{ProducerID: producer.ID, Epoch: producer.Epoch, CoordinatorEpoch: max(producer.CoordinatorEpoch, 0)}
 		e.Before = producer.TransactionStart + 1 // The producer may have begun its next transaction meanwhile.
 		b.endHere(raftGroup, e, func(err error) { done(struct{}{}, err) })

@@ -11,12 +11,13 @@ import (
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
 // misled is the cluster as a node sees it that has not heard of the new leader of a Raft group.
 type misled struct {
-	Cluster
+	request.Cluster
 	raftGroup   uint64
 	node, epoch int32
 }
@@ -55,7 +56,7 @@ func TestOutdatedKnowledgeEndsNoTransaction(t *testing.T) {
 		f.edit(func() { f.dead[3] = outdated != "nothing" })
 		switch outdated {
 		case "leader":
-			n.b.cfg.Cluster = misled{n, state, 2, 2}
+			n.b.env.Cluster = misled{n, state, 2, 2}
 		case "metadata":
 			n.keep(old)
 		}
@@ -68,7 +69,7 @@ func TestOutdatedKnowledgeEndsNoTransaction(t *testing.T) {
 
 // forgetful is the cluster as a node sees it that loses sight of all leaders for one look-up.
 type forgetful struct {
-	Cluster
+	request.Cluster
 	left *atomic.Int32 // look-ups until that one
 }
 

@@ -32,7 +32,7 @@ func TestAForwardedCommitThatWasGivenUpIsNotCarriedOut(t *testing.T) {
 	t.Parallel()
 	f := newGroupFleet(t, 2)
 	link := stalledLink{f.nodes[1], make(chan func(), 1)}
-	f.nodes[1].b.cfg.Forwarder = link
+	f.nodes[1].b.env.Forwarder = link
 	f.topic(group.Topic, 1, 2)
 	f.topic("t", 1)
 	first, second := f.nodes[1].dial(t, "one"), f.nodes[2].dial(t, "one")

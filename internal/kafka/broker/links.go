@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
@@ -21,7 +22,7 @@ type Links interface {
 }
 
 // describeLinks answers the query in the tags of a request, if there is one.
-func describeLinks(b *Broker, ctx context.Context, rc *RequestContext, from, to *kmsg.Tags) {
+func describeLinks(b *Broker, ctx context.Context, rc *request.Context, from, to *kmsg.Tags) {
 	if !adminapi.Has(from, adminapi.LinksTag) || b.cfg.Links == nil || !b.guard.Sees(rc.Subject, auth.Describe, auth.Cluster, auth.ClusterName) {
 		return
 	}
@@ -32,7 +33,7 @@ func describeLinks(b *Broker, ctx context.Context, rc *RequestContext, from, to 
 
 // executeLinkCommand executes the command in the tags of a request, if there is one. It needs ALTER
 // on the cluster.
-func executeLinkCommand(b *Broker, ctx context.Context, rc *RequestContext, from, to *kmsg.Tags) {
+func executeLinkCommand(b *Broker, ctx context.Context, rc *request.Context, from, to *kmsg.Tags) {
 	text, ok := adminapi.Bytes(from, adminapi.LinksTag)
 	if !ok || b.cfg.Links == nil {
 		return
@@ -50,12 +51,12 @@ func executeLinkCommand(b *Broker, ctx context.Context, rc *RequestContext, from
 		result.Notes = append(result.Notes, "this cluster does not enforce ACLs, so every client may read the mirrors: create the users, and run chronik acl mode enforce")
 	}
 	if log := (changeLog{b: b, rc: rc}); err != nil {
-		result.Error = *messageOf(err)
+		result.Error = *request.MessageOf(err)
 	} else if cmd.Execute {
 		log.Info("an order about a link was carried out", "order", fmt.Sprintf("%.1000s", text))
-		ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, configsVisible)
+		ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, configsVisible)
 		defer cancel()
-		b.awaitImages(ctx, b.cfg.Cluster.Image().Index)
+		b.awaitImages(ctx, b.env.Cluster.Image().Index)
 	}
 	adminapi.Put(to, adminapi.LinksTag, result)
 }
@@ -67,7 +68,7 @@ func keepMirrored(t *metadata.Topic, want map[string]string) error {
 	}
 	for _, name := range metadata.MirroredConfigs {
 		if have, copied := t.Configs[name]; copied && want[name] != have {
-			return coded(kerr.PolicyViolation, fmt.Sprintf("%s is a mirror, and takes %s from its source: change it there", t.Name, name))
+			return request.Coded(kerr.PolicyViolation, fmt.Sprintf("%s is a mirror, and takes %s from its source: change it there", t.Name, name))
 		}
 	}
 	return nil
@@ -77,7 +78,7 @@ func keepMirrored(t *metadata.Topic, want map[string]string) error {
 // creates the topic of groups if that is missing.
 func GroupCoordinator(ctx context.Context, b *Broker, id string) (int32, error) {
 	err := b.ensureOffsetsTopic(ctx)
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	return b.coordinatorNode(img, b.offsetsPartition(img, id)), err
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
@@ -22,13 +23,13 @@ import (
 // A node lists nothing for a partition that it does not lead, and reports no error. This node's
 // knowledge of the leaders may be old. So quorums confirm the metadata first. They confirm the same
 // leaders in the same epochs before and after these leaders are asked.
-func listAll[T any](b *Broker, ctx context.Context, rc *RequestContext, topic string, text func(*T) int, list func(ctx context.Context, node int32) ([]T, error)) ([]T, error) {
+func listAll[T any](b *Broker, ctx context.Context, rc *request.Context, topic string, text func(*T) int, list func(ctx context.Context, node int32) ([]T, error)) ([]T, error) {
 	if !rc.Mode.OneAddress || rc.FromPeer {
-		return listOf(b, ctx, rc, []int32{b.cfg.Cluster.NodeID()}, text, list)
+		return listOf(b, ctx, rc, []int32{b.env.Cluster.NodeID()}, text, list)
 	}
-	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.env.RequestTimeout)
 	defer cancel()
-	img, err := b.cfg.Controller.Read(ctx)
+	img, err := b.env.Controller.Read(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", coord.ErrNotAvailable, err)
 	}
@@ -38,7 +39,7 @@ func listAll[T any](b *Broker, ctx context.Context, rc *RequestContext, topic st
 	}
 	leaders, nodes := make([]proxy.Leader, len(t.Partitions)), make([]int32, len(t.Partitions))
 	for i, p := range t.Partitions {
-		nodes[i], leaders[i].Epoch = b.cfg.Cluster.Leader(p.Group)
+		nodes[i], leaders[i].Epoch = b.env.Cluster.Leader(p.Group)
 		leaders[i].Node = nodes[i]
 	}
 	if err := confirmLeaders(b, ctx, img, t, leaders); err != nil {
@@ -57,9 +58,9 @@ func listAll[T any](b *Broker, ctx context.Context, rc *RequestContext, topic st
 
 // listOf joins the lists of nodes, and reserves their memory. text returns the length of an
 // entry's strings.
-func listOf[T any](b *Broker, ctx context.Context, rc *RequestContext, nodes []int32, text func(*T) int, list func(ctx context.Context, node int32) ([]T, error)) ([]T, error) {
+func listOf[T any](b *Broker, ctx context.Context, rc *request.Context, nodes []int32, text func(*T) int, list func(ctx context.Context, node int32) ([]T, error)) ([]T, error) {
 	lists, errs := make([][]T, len(nodes)), make([]error, len(nodes))
-	err := collect(b, ctx, rc, lists, func(i int, out *[]T) (size int64) {
+	err := request.Collect(b.env, ctx, rc, lists, func(i int, out *[]T) (size int64) {
 		*out, errs[i] = list(ctx, nodes[i])
 		for j := range *out {
 			size += int64(itemBytes + text(&(*out)[j]))
@@ -67,7 +68,7 @@ func listOf[T any](b *Broker, ctx context.Context, rc *RequestContext, nodes []i
 		return size
 	})
 	if err != nil {
-		b.complain("a list of groups or transactions finds no memory; its client is told to retry", "error", err)
+		b.env.Complain("a list of groups or transactions finds no memory; its client is told to retry", "error", err)
 		return nil, fmt.Errorf("%w: %v", coord.ErrNotAvailable, err)
 	}
 	if err := cmp.Or(errs...); err != nil {
@@ -82,10 +83,10 @@ const maxLists = 8
 
 // listHere waits for a list of one of this node's coordinators.
 func listHere[T any](b *Broker, ctx context.Context, list func(done func([]T, error))) ([]T, error) {
-	if !b.lists.Acquire(ctx, 1, memoryTimeout, b.draining.ch) {
+	if !b.lists.Acquire(ctx, 1, request.MemoryTimeout, b.env.Draining) {
 		return nil, coord.ErrNotAvailable
 	}
-	return wait(b, ctx, b.cfg.RequestTimeout, func(done func([]T, error)) {
+	return request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func([]T, error)) {
 		list(func(all []T, err error) {
 			b.lists.Release(1)
 			done(all, err)
@@ -96,7 +97,7 @@ func listHere[T any](b *Broker, ctx context.Context, list func(done func([]T, er
 // confirmLeaders returns nil if quorums confirm that the partitions of t still have these leaders.
 // ListOffsets asks the quorum, and checks the epoch. An epoch has only one leader.
 func confirmLeaders(b *Broker, ctx context.Context, img *metadata.Image, t *metadata.Topic, leaders []proxy.Leader) error {
-	rc := &RequestContext{Key: int16(kmsg.ListOffsets), Version: 4, Mode: ListenerConfig{OneAddress: true}}
+	rc := &request.Context{Key: int16(kmsg.ListOffsets), Version: 4, Mode: request.ListenerConfig{OneAddress: true}}
 	topic := &kmsg.ListOffsetsRequestTopic{Topic: t.Name}
 	errs := make([]error, len(leaders))
 	var work []func()
@@ -109,6 +110,6 @@ func confirmLeaders(b *Broker, ctx context.Context, img *metadata.Image, t *meta
 			}
 		})
 	}
-	inParallel(b.cfg.Clock, work, parallelLookups)
+	request.InParallel(b.env.Clock, work, request.ParallelLookups)
 	return cmp.Or(errs...)
 }

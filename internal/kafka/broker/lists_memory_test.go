@@ -16,6 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
@@ -61,7 +62,7 @@ func TestListsThatWaitForAQuorumTakeLittleMemory(t *testing.T) {
 	cancel()
 	req, before := kmsg.NewPtrListTransactionsRequest(), liveHeap()
 	for range 200 {
-		if _, err := b.listTransactions(gone, &RequestContext{}, req); err == nil {
+		if _, err := b.listTransactions(gone, &request.Context{}, req); err == nil {
 			t.Fatal("a list without a quorum")
 		}
 	}
@@ -84,7 +85,7 @@ func (*promptLog) Barrier(done func(error)) { done(nil) }
 func listMatching(b *Broker, ctx context.Context, pattern string) *kmsg.ListTransactionsResponse {
 	req := kmsg.NewPtrListTransactionsRequest()
 	req.Version, req.TransactionalIDPattern = 2, &pattern
-	resp, _ := handleListTransactions(b, ctx, &RequestContext{Key: req.Key(), Version: 2}, req)
+	resp, _ := handleListTransactions(b, ctx, &request.Context{Key: req.Key(), Version: 2}, req)
 	return resp.(*kmsg.ListTransactionsResponse)
 }
 
@@ -147,7 +148,7 @@ func TestWaitingElectionsOfAllPartitionsTakeLittleMemory(t *testing.T) {
 	var all sync.WaitGroup
 	for range requests {
 		all.Go(func() {
-			r, err := handleElectLeaders(b, t.Context(), &RequestContext{Key: 43}, kmsg.NewPtrElectLeadersRequest())
+			r, err := handleElectLeaders(b, t.Context(), &request.Context{Key: 43}, kmsg.NewPtrElectLeadersRequest())
 			if err != nil {
 				t.Error(err)
 				return

@@ -4,81 +4,32 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 const (
-	// complaintInterval is how often one kind of refusal is logged at most. Clients repeat refused
-	// requests, and choose how often.
-	complaintInterval = 10 * time.Second
-	// loggedNames and loggedName bound the number and length of the names from clients in a line.
+	// loggedNames bounds the number of the names from clients in a line.
 	loggedNames = 10
-	loggedName  = 200
 	// maxLoggedValue bounds the bytes of a config's value.
 	maxLoggedValue = 1000
 )
 
-// complaints logs refusals that clients may not explain to their users.
-type complaints struct {
-	mu    sync.Mutex
-	kinds map[string]*complaint // by message, of which there are a few
-}
-
-type complaint struct {
-	last time.Time
-	left int // not logged since
-}
-
-// complain logs a refusal at WARN, unless one of its kind was logged a moment ago.
-func (b *Broker) complain(message string, args ...any) {
-	now := b.cfg.Clock.Now()
-	b.complaints.mu.Lock()
-	if b.complaints.kinds == nil {
-		b.complaints.kinds = map[string]*complaint{}
-	}
-	c := b.complaints.kinds[message]
-	if c == nil {
-		c = &complaint{}
-		b.complaints.kinds[message] = c
-	}
-	if !c.last.IsZero() && now.Sub(c.last) < complaintInterval {
-		c.left++
-		b.complaints.mu.Unlock()
-		return
-	}
-	left := c.left
-	c.last, c.left = now, 0
-	b.complaints.mu.Unlock()
-	if left > 0 {
-		args = append(args, "others_since_the_last_line", left)
-	}
-	b.log.Warn(message, args...)
-}
-
 // refusedTransactionalID logs why a producer with a transactional id does not get one, unless the
 // client only has to ask again. Refusals for want of permissions are in the audit log.
-func (b *Broker) refusedTransactionalID(rc *RequestContext, id string, err error) {
-	if k := errorOf(err); k.Retriable || k == kerr.TransactionalIDAuthorizationFailed {
+func (b *Broker) refusedTransactionalID(rc *request.Context, id string, err error) {
+	if k := request.ErrorOf(err); k.Retriable || k == kerr.TransactionalIDAuthorizationFailed {
 		return
 	}
-	b.complain("a transactional id is refused", "id", shortName(id), "client", shortName(clientID(rc)), "host", clientHost(rc), "error", err)
-}
-
-// missingForTransaction logs that a transaction writes to a topic or partition that does not exist.
-// Many clients only tell their users that the transaction has failed.
-func (b *Broker) missingForTransaction(rc *RequestContext, id, topic string, partition int32) {
-	b.complain("a transaction writes to a partition that does not exist: create the topic, or correct its name in the client", "topic", shortName(topic), "partition", partition,
-		"id", shortName(id), "client", shortName(clientID(rc)), "host", clientHost(rc))
+	b.env.Complain("a transactional id is refused", "id", request.ShortName(id), "client", request.ShortName(rc.Client()), "host", rc.Host(), "error", err)
 }
 
 // changedTopics logs a client's change of topics, in one line.
-func (b *Broker) changedTopics(rc *RequestContext, what string, names []string) {
+func (b *Broker) changedTopics(rc *request.Context, what string, names []string) {
 	if len(names) == 0 {
 		return
 	}
@@ -89,7 +40,7 @@ func (b *Broker) changedTopics(rc *RequestContext, what string, names []string) 
 	if rc.Who != nil {
 		args = append(args, "by", rc.Who.Principal)
 	}
-	b.log.Info(what, append(args, "host", clientHost(rc))...)
+	b.env.Logger.Info(what, append(args, "host", rc.Host())...)
 }
 
 // changeLog logs the changes that a request has made to users, permissions, quotas, configs or
@@ -98,7 +49,7 @@ func (b *Broker) changedTopics(rc *RequestContext, what string, names []string) 
 // 100,000. A separate audit log gets all of them.
 type changeLog struct {
 	b       *Broker
-	rc      *RequestContext
+	rc      *request.Context
 	changes int
 }
 
@@ -171,5 +122,3 @@ func clipped(s string) string {
 	}
 	return strings.ToValidUTF8(s[:maxLoggedValue], "") + "…"
 }
-
-func shortName(s string) string { return s[:min(len(s), loggedName)] }

@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // A transactional id that is refused for good is logged, and a client that repeats its request does
@@ -21,7 +22,7 @@ func TestRefusedTransactionalIDsAreLogged(t *testing.T) {
 	clk := clock.NewSim(time.Unix(1_700_000_000, 0))
 	f := newDryFleet(t, 1, func(_ int32, c *Config) { c.Clock, c.Logger = clk, slog.New(slog.NewTextHandler(&log, nil)) })
 	b, id := f.nodes[1].b, "payments"
-	rc := &RequestContext{ClientID: kmsg.StringPtr("app")}
+	rc := &request.Context{ClientID: kmsg.StringPtr("app")}
 	b.refusedTransactionalID(rc, id, txn.ErrLoading)
 	if log.Len() > 0 {
 		t.Errorf("a client that has to ask again is logged: %s", &log)
@@ -34,7 +35,7 @@ func TestRefusedTransactionalIDsAreLogged(t *testing.T) {
 		t.Errorf("50 refusals: %s", text)
 	}
 	log.Reset()
-	clk.Advance(complaintInterval)
+	clk.Advance(10 * time.Second)
 	b.refusedTransactionalID(rc, strings.Repeat("x", 5000), txn.ErrTimeout)
 	if text := log.String(); !strings.Contains(text, "others_since_the_last_line=49") || len(text) > 1000 {
 		t.Errorf("later: %s", text)
@@ -56,8 +57,8 @@ func TestChangesOfTopicsAreOneLine(t *testing.T) {
 	var log bytes.Buffer
 	f := newDryFleet(t, 1, func(_ int32, c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 	names := strings.Split(strings.Repeat("t ", 500), " ")[:500]
-	f.nodes[1].b.changedTopics(&RequestContext{}, "topics were created", names)
-	f.nodes[1].b.changedTopics(&RequestContext{}, "topics were created", nil)
+	f.nodes[1].b.changedTopics(&request.Context{}, "topics were created", names)
+	f.nodes[1].b.changedTopics(&request.Context{}, "topics were created", nil)
 	if text := log.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, `msg="topics were created" topics="t, t, t, t, t, t, t, t, t, t" and_others=490`) {
 		t.Error(text)
 	}
@@ -67,7 +68,7 @@ func TestChangesOfTopicsAreOneLine(t *testing.T) {
 func TestManyChangesOfOneRequestAreAFewLines(t *testing.T) {
 	var log bytes.Buffer
 	f := newDryFleet(t, 1, func(_ int32, c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
-	changes := changeLog{b: f.nodes[1].b, rc: &RequestContext{Subject: access.Subject{Who: access.NewCaller("User:ann", "")}}}
+	changes := changeLog{b: f.nodes[1].b, rc: &request.Context{Subject: access.Subject{Who: access.NewCaller("User:ann", "")}}}
 	for i := range 100_000 {
 		changes.Info("ACL deleted", "acl", i)
 	}

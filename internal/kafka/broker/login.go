@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // On a SASL listener a client logs in before it makes requests:
@@ -82,7 +83,7 @@ func (l *loginState) frame(ctx context.Context, frame []byte) (answer []byte, in
 	}
 	switch req := r.req.(type) {
 	case *kmsg.ApiVersionsRequest:
-		resp, err := handleApiVersions(l.c.b, ctx, &RequestContext{Key: key, Version: version, ClientID: r.clientID, Mode: l.c.mode}, req)
+		resp, err := handleApiVersions(l.c.b, ctx, &request.Context{Key: key, Version: version, ClientID: r.clientID, Mode: l.c.mode}, req)
 		if err != nil {
 			return nil, false, err
 		}

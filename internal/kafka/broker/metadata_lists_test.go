@@ -14,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // Any number of clients may ask for a long list of the metadata at once. So the answer counts, and
@@ -54,10 +55,10 @@ func TestListsOfTheMetadataCount(t *testing.T) {
 		&kmsg.DescribeUserSCRAMCredentialsRequest{},
 		&kmsg.ListConfigResourcesRequest{Version: 1},
 	} {
-		b.answers = capacity.NewLimit(clock.NewSim(time.Unix(0, 0)), 1<<30)
-		b.answers.Add(1 << 30)
-		rc := &RequestContext{Key: req.Key(), Version: req.GetVersion(), Subject: access.Subject{Who: admin, Policy: policy}}
-		name, before := apiName(req.Key()), liveHeap()
+		b.env.Answers = capacity.NewLimit(clock.NewSim(time.Unix(0, 0)), 1<<30)
+		b.env.Answers.Add(1 << 30)
+		rc := &request.Context{Key: req.Key(), Version: req.GetVersion(), Subject: access.Subject{Who: admin, Policy: policy}}
+		name, before := request.APIName(req.Key()), liveHeap()
 		var resp kmsg.Response
 		done := make(chan error, 1)
 		go func() {
@@ -65,17 +66,17 @@ func TestListsOfTheMetadataCount(t *testing.T) {
 			resp, err = apis[req.Key()].handle(b, t.Context(), rc, req)
 			done <- err
 		}()
-		until(t, "waits or is answered", func() bool { return b.answers.Waiting()+len(done) > 0 })
+		until(t, "waits or is answered", func() bool { return b.env.Answers.Waiting()+len(done) > 0 })
 		if kept := liveHeap() - before; kept > 50*items {
 			t.Errorf("%s keeps %d bytes while there is no memory", name, kept)
 		}
-		b.answers.Release(1 << 30)
+		b.env.Answers.Release(1 << 30)
 		if err := <-done; err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
 		resp.SetVersion(rc.Version)
-		if got := int64(len(resp.AppendTo(nil))); got < 10*items || rc.held < got || rc.held != b.answers.InUse() {
-			t.Errorf("%s holds %d of the %d bytes in use, for an answer of %d", name, rc.held, b.answers.InUse(), got)
+		if got := int64(len(resp.AppendTo(nil))); got < 10*items || rc.Reserved() < got || rc.Reserved() != b.env.Answers.InUse() {
+			t.Errorf("%s holds %d of the %d bytes in use, for an answer of %d", name, rc.Reserved(), b.env.Answers.InUse(), got)
 		}
 	}
 }

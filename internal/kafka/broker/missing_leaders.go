@@ -7,6 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // A partition has no leader for some tenths of a second in two cases: it is new, and not every node
@@ -40,11 +41,11 @@ const maxMissingLeaders = 100_000
 
 // awaitLeaders waits until the partitions have leaders that clients can be sent to, or until it has
 // waited long enough.
-func (b *Broker) awaitLeaders(ctx context.Context, rc *RequestContext, topics []*metadata.Topic) {
+func (b *Broker) awaitLeaders(ctx context.Context, rc *request.Context, topics []*metadata.Topic) {
 	if rc.Mode.OneAddress {
 		return // clients see this node as the leader
 	}
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	var missing, led []uint64
 	forget := !b.missing.empty()
 	for _, t := range topics {
@@ -60,9 +61,9 @@ func (b *Broker) awaitLeaders(ctx context.Context, rc *RequestContext, topics []
 	if len(missing) == 0 {
 		return
 	}
-	now := b.cfg.Clock.Now()
+	now := b.env.Clock.Now()
 	missing, until := b.missing.wait(img, missing, now, func(raftGroup uint64) (epoch int32, most time.Duration) {
-		if _, epoch = b.cfg.Cluster.Leader(raftGroup); epoch < 0 {
+		if _, epoch = b.env.Cluster.Leader(raftGroup); epoch < 0 {
 			return epoch, b.cfg.AutoCreateWait
 		}
 		return epoch, min(successorTimeout, b.cfg.AutoCreateWait)
@@ -70,11 +71,11 @@ func (b *Broker) awaitLeaders(ctx context.Context, rc *RequestContext, topics []
 	if len(missing) == 0 {
 		return
 	}
-	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, until.Sub(now))
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, until.Sub(now))
 	defer cancel()
 	// If the time runs out, the answer has error 5 for the partitions without a leader.
-	_ = b.cfg.Cluster.Await(ctx, func() bool {
-		img := b.cfg.Cluster.Image()
+	_ = b.env.Cluster.Await(ctx, func() bool {
+		img := b.env.Cluster.Image()
 		for len(missing) > 0 {
 			if node, _ := b.liveLeader(img, missing[0]); node < 0 && img.Groups.At(missing[0]).Topic != nil {
 				return false

@@ -11,6 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/partition"
 )
 
 // Consumers can fetch from the nearest replica (KIP-392):
@@ -78,7 +80,7 @@ func (b *Broker) inRack(rack string) bool {
 	if rack == "" {
 		return false
 	}
-	n := b.cfg.Cluster.Image().Nodes[b.cfg.Cluster.NodeID()]
+	n := b.env.Cluster.Image().Nodes[b.env.Cluster.NodeID()]
 	return n != nil && n.Rack == rack
 }
 
@@ -89,7 +91,7 @@ func (op *fetchOp) findNearest(ctx context.Context) {
 	if !b.cfg.RackAware || op.req.Rack == "" || op.nearby || op.rc.Mode.OneAddress || op.rc.FromPeer {
 		return
 	}
-	img, now := b.cfg.Cluster.Image(), b.cfg.Clock.Now()
+	img, now := b.env.Cluster.Image(), b.env.Clock.Now()
 	var nodes []int32
 	asked := map[int32][]int{} // node -> indices of op.reads
 	for i := range op.reads {
@@ -110,9 +112,9 @@ func (op *fetchOp) findNearest(ctx context.Context) {
 	if len(nodes) == 0 {
 		return
 	}
-	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, readableTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, readableTimeout)
 	defer cancel()
-	g := clock.Group{Clock: b.cfg.Clock}
+	g := clock.Group{Clock: b.env.Clock}
 	for _, node := range nodes {
 		g.Go(func() { op.askReadable(ctx, node, asked[node]) })
 	}
@@ -121,16 +123,16 @@ func (op *fetchOp) findNearest(ctx context.Context) {
 
 // nearReplica returns a node in the rack with a replica of a partition that this node leads, -1 if
 // there is none to ask. The node must have the client's listener.
-func (b *Broker) nearReplica(img *metadata.Image, r *fetchRead, mode ListenerConfig, rack string, now time.Time) int32 {
-	if leader, _ := b.cfg.Cluster.Leader(r.raftGroup); leader != b.cfg.Cluster.NodeID() || r.topic == nil {
+func (b *Broker) nearReplica(img *metadata.Image, r *fetchRead, mode request.ListenerConfig, rack string, now time.Time) int32 {
+	if leader, _ := b.env.Cluster.Leader(r.raftGroup); leader != b.env.Cluster.NodeID() || r.topic == nil {
 		return -1
 	}
-	p := r.topic.Partitions[r.part.index]
+	p := r.topic.Partitions[r.part.Index]
 	adding, removing := p.Moves()
 	near := slices.DeleteFunc(p.Nodes(), func(id int32) bool {
 		n := img.Nodes[id]
-		_, reachable := mode.endpoint(n)
-		return !reachable || n.Rack != rack || !b.cfg.Cluster.Live(id) || slices.Contains(adding, id) || slices.Contains(removing, id) ||
+		_, reachable := mode.Endpoint(n)
+		return !reachable || n.Rack != rack || !b.env.Cluster.Live(id) || slices.Contains(adding, id) || slices.Contains(removing, id) ||
 			b.refusals.has(refusalKey{id, r.raftGroup}, now)
 	})
 	if len(near) == 0 {
@@ -147,14 +149,14 @@ func (op *fetchOp) askReadable(ctx context.Context, node int32, reads []int) {
 		r := &op.reads[at]
 		replicas[i] = proxy.Readable{RaftGroup: r.raftGroup, HighWatermark: r.local.HighWatermark()}
 	}
-	starts, err := proxy.AskReadable(ctx, b.cfg.Forwarder, node, replicas)
+	starts, err := proxy.AskReadable(ctx, b.env.Forwarder, node, replicas)
 	if err != nil {
-		b.log.Debug("consumers are not sent to a node in their rack", "node", node, "error", err)
+		b.env.Logger.Debug("consumers are not sent to a node in their rack", "node", node, "error", err)
 	}
 	for i, at := range reads {
 		r := &op.reads[at]
 		if err != nil || starts[i] < 0 || starts[i] > r.part.offset {
-			b.refusals.add(refusalKey{node, r.raftGroup}, b.cfg.Clock.Now())
+			b.refusals.add(refusalKey{node, r.raftGroup}, b.env.Clock.Now())
 			continue
 		}
 		r.prefer = node
@@ -175,7 +177,7 @@ func (op *fetchOp) wayBack(r *fetchRead) int32 {
 	if r.err != kerr.NotLeaderForPartition && !damaged {
 		return -1
 	}
-	leader := op.b.otherLeader(op.b.cfg.Cluster.Image(), op.rc.Mode, r.raftGroup)
+	leader := op.b.env.OtherLeader(op.b.env.Cluster.Image(), op.rc.Mode, r.raftGroup)
 	if r.part.currentEpoch != leader.Epoch {
 		return -1
 	}
@@ -193,21 +195,21 @@ func (b *Broker) handleReadable(ctx context.Context, body []byte) ([]byte, error
 			return nil, err
 		}
 	}
-	poll := b.cfg.Partitions.NewPoll()
+	poll := b.env.Partitions.NewPoll()
 	defer poll.Cancel()
-	expired, stop := clock.After(b.cfg.Clock, catchUpTimeout)
+	expired, stop := clock.After(b.env.Clock, catchUpTimeout)
 	defer stop()
 	late := false
 	starts := make([]int64, len(replicas))
 	for i, want := range replicas {
 		starts[i] = -1
-		p, ok := b.cfg.Partitions.Replica(want.RaftGroup)
-		if !ok || !keepsUp(b.cfg.Cluster, want.RaftGroup) {
+		p, ok := b.env.Partitions.Replica(want.RaftGroup)
+		if !ok || !keepsUp(b.env.Cluster, want.RaftGroup) {
 			continue
 		}
 		for !late && sound(p) && p.HighWatermark() < want.HighWatermark { // sound, because a closing replica ends each wait at once
 			poll.Wait(p, want.HighWatermark-1, false)
-			late = clock.Select(b.cfg.Clock, poll.C(), expired, ctx.Done()) != 0
+			late = clock.Select(b.env.Clock, poll.C(), expired, ctx.Done()) != 0
 		}
 		if p.HighWatermark() < want.HighWatermark {
 			continue
@@ -221,22 +223,22 @@ func (b *Broker) handleReadable(ctx context.Context, body []byte) ([]byte, error
 
 // sound says whether a replica can serve consumers as a follower: it is not damaged, and knows a
 // leader. The check reads no records.
-func sound(p Partition) bool {
-	_, err := p.Fetch(FetchRequest{Offset: max(p.HighWatermark(), p.LogStart()), CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Follower: true})
+func sound(p request.Partition) bool {
+	_, err := p.Fetch(partition.FetchRequest{Offset: max(p.HighWatermark(), p.LogStart()), CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Follower: true})
 	return err == nil
 }
 
 // serves says whether this node's replica, a follower, can answer a fetch from an offset instead of
 // the leader.
-func (b *Broker) serves(p *metadata.Partition, local Partition, offset int64) bool {
-	self := b.cfg.Cluster.NodeID()
+func (b *Broker) serves(p *metadata.Partition, local request.Partition, offset int64) bool {
+	self := b.env.Cluster.NodeID()
 	adding, _ := p.Moves()
-	return offset >= local.LogStart() && offset <= local.HighWatermark() && !slices.Contains(adding, self) && keepsUp(b.cfg.Cluster, p.Group) && sound(local)
+	return offset >= local.LogStart() && offset <= local.HighWatermark() && !slices.Contains(adding, self) && keepsUp(b.env.Cluster, p.Group) && sound(local)
 }
 
 // keepsUp says whether this node's replica, a follower, gets new records without delay. A replica
 // that moves away may have left its Raft group. Then it gets none, and is not reported as lagging.
-func keepsUp(cluster Cluster, raftGroup uint64) bool {
+func keepsUp(cluster request.Cluster, raftGroup uint64) bool {
 	self := cluster.NodeID()
 	p := cluster.Image().Groups.At(raftGroup).Partition
 	here := func(r metadata.Replica) bool { return r.Node == self }

@@ -14,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/cluster/metadata/metadatatest"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
@@ -72,8 +73,8 @@ func TestConsumersAreSentToAReplicaInTheirRack(t *testing.T) {
 	}
 	// The replica serves consumers of its rack for as long as they come, and sends others to the
 	// leader.
-	f.nodes[2].b.leaderChanges.Old(f.part("t", 0).group, 3)
-	f.nodes[2].b.leaderChanges.Age = -1
+	f.nodes[2].b.env.LeaderChanges.Old(f.part("t", 0).group, 3)
+	f.nodes[2].b.env.LeaderChanges.Age = -1
 	d := f.nodes[2].dial(t)
 	if got := preferred(ask[*kmsg.FetchResponse](d, 12, rackReq(topic, "r2", 0))); !slices.Equal(got, []int32{-1}) {
 		t.Errorf("at the replica: %v", got)
@@ -173,8 +174,8 @@ func TestConsumersStayWithTheLeader(t *testing.T) {
 func TestAConsumerLeavesAReplicaThatLags(t *testing.T) {
 	f, topic, _ := newRackFleet(t)
 	n := f.nodes[2]
-	n.b.leaderChanges.Old(f.part("t", 0).group, 3)
-	n.b.leaderChanges.Age = -1
+	n.b.env.LeaderChanges.Old(f.part("t", 0).group, 3)
+	n.b.env.LeaderChanges.Age = -1
 	for lagging, want := range map[int32]int16{3: 0, 2: kerr.NotLeaderForPartition.Code} {
 		f.edit(func() { f.lagging = lagging })
 		if p := firstFetched(t, ask[*kmsg.FetchResponse](n.dial(t), 12, rackReq(topic, "r2", 0))); p.ErrorCode != want {
@@ -193,8 +194,8 @@ func TestARefusedConsumerIsSentToTheLeader(t *testing.T) {
 	} {
 		f, topic, _ := newRackFleet(t)
 		n := f.nodes[2]
-		n.b.leaderChanges.Old(f.part("t", 0).group, 3)
-		n.b.leaderChanges.Age = -1
+		n.b.env.LeaderChanges.Old(f.part("t", 0).group, 3)
+		n.b.env.LeaderChanges.Age = -1
 		prepare(f)
 		for _, e := range []struct {
 			rack        string
@@ -214,7 +215,7 @@ func TestARefusedConsumerIsSentToTheLeader(t *testing.T) {
 func TestANodeSendsNoConsumerToItself(t *testing.T) {
 	f, topic, _ := newRackFleet(t)
 	n := f.nodes[2]
-	n.b.cfg.Cluster = misled{n, f.part("t", 0).group, 2, 3}
+	n.b.env.Cluster = misled{n, f.part("t", 0).group, 2, 3}
 	req := rackReq(topic, "r2", 0)
 	req.Topics[0].Partitions[0].CurrentLeaderEpoch = 3
 	if p := firstFetched(t, ask[*kmsg.FetchResponse](n.dial(t), 12, req)); p.ErrorCode == 0 || p.PreferredReadReplica != -1 {
@@ -225,7 +226,7 @@ func TestANodeSendsNoConsumerToItself(t *testing.T) {
 // A closing replica wakes its waiters again and again. So no request may wait for it to catch up.
 func TestNoConsumerWaitsForAClosingReplica(t *testing.T) {
 	f, topic, _ := newRackFleet(t) // its time stands still
-	f.nodes[2].b.cfg.Partitions = closingPartitions{}
+	f.nodes[2].b.env.Partitions = closingPartitions{}
 	if got := preferred(ask[*kmsg.FetchResponse](f.nodes[1].dial(t), 12, rackReq(topic, "r2", 0))); !slices.Equal(got, []int32{-1}) {
 		t.Errorf("%v", got)
 	}
@@ -234,20 +235,20 @@ func TestNoConsumerWaitsForAClosingReplica(t *testing.T) {
 // closingPartitions has partitions that are closing.
 type closingPartitions struct{}
 
-func (closingPartitions) Replica(uint64) (Partition, bool) { return closingPartition{}, true }
-func (closingPartitions) NewPoll() Poll                    { return closingPoll{make(chan struct{}, 1)} }
+func (closingPartitions) Replica(uint64) (request.Partition, bool) { return closingPartition{}, true }
+func (closingPartitions) NewPoll() request.Poll                    { return closingPoll{make(chan struct{}, 1)} }
 
-type closingPartition struct{ Partition }
+type closingPartition struct{ request.Partition }
 
 func (closingPartition) HighWatermark() int64 { return 1 }
 func (closingPartition) LogStart() int64      { return 0 }
-func (closingPartition) Fetch(FetchRequest) (FetchResult, error) {
-	return FetchResult{}, multiraft.ErrStopped
+func (closingPartition) Fetch(partition.FetchRequest) (partition.FetchResult, error) {
+	return partition.FetchResult{}, multiraft.ErrStopped
 }
 
 type closingPoll struct{ c chan struct{} }
 
-func (p closingPoll) Wait(Partition, int64, bool) {
+func (p closingPoll) Wait(request.Partition, int64, bool) {
 	select {
 	case p.c <- struct{}{}:
 	default:
@@ -262,8 +263,8 @@ func TestAConsumerLeavesAReplicaThatMovesAway(t *testing.T) {
 	for _, ended := range []bool{false, true} {
 		f, topic, _ := newRackFleet(t)
 		n, d := f.nodes[2], f.part("t", 0)
-		n.b.leaderChanges.Old(d.group, 3)
-		n.b.leaderChanges.Age = -1
+		n.b.env.LeaderChanges.Old(d.group, 3)
+		n.b.env.LeaderChanges.Age = -1
 		d.mu.Lock()
 		d.followerHW = 0
 		d.mu.Unlock()

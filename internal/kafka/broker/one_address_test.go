@@ -24,6 +24,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
@@ -106,7 +107,7 @@ func TestOneAddressTakesBatchesForATopicThatTheNodeHasYetToHearOf(t *testing.T) 
 // The node that answers a forwarded request does not check permissions. So a request may be
 // forwarded only with a permit, and only access/permit.go may make permits.
 func TestOnlyDecisionsMakePermits(t *testing.T) {
-	const makes, forwards = "../access/permit.go", "../broker/peer.go"
+	const makes, forwards = "../access/permit.go", "../request/peer.go"
 	files, err := filepath.Glob("../*/*.go")
 	if err != nil || !slices.Contains(files, makes) || !slices.Contains(files, forwards) {
 		t.Fatal(files, err)
@@ -154,10 +155,10 @@ func (c counted) Call(context.Context, int32, uint16, []byte) ([]byte, error) {
 
 func TestNothingIsForwardedWithoutADecision(t *testing.T) {
 	f := newFleet(t, 2)
-	if _, err := f.nodes[1].b.askPeer(t.Context(), access.Permit{}, 2, kmsg.NewPtrListGroupsRequest()); !errors.Is(err, errNoPermit) {
+	if _, err := f.nodes[1].b.env.AskPeer(t.Context(), access.Permit{}, 2, kmsg.NewPtrListGroupsRequest()); !errors.Is(err, request.ErrNoPermit) {
 		t.Errorf("without a decision: %v", err)
 	}
-	if _, err := f.nodes[1].b.askPeer(t.Context(), access.ListPermit, 2, kmsg.NewPtrListGroupsRequest()); err != nil {
+	if _, err := f.nodes[1].b.env.AskPeer(t.Context(), access.ListPermit, 2, kmsg.NewPtrListGroupsRequest()); err != nil {
 		t.Errorf("with one: %v", err)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // No limit of memory counts a pattern, and a client needs no permission to send one.
@@ -21,7 +23,7 @@ func TestPatternOfTransactionalIDsTakesLittleMemory(t *testing.T) {
 		req.Version, req.TransactionalIDPattern = 2, &pattern
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		_, err := handleListTransactions(b, t.Context(), &RequestContext{Key: req.Key(), Version: 2}, req)
+		_, err := handleListTransactions(b, t.Context(), &request.Context{Key: req.Key(), Version: 2}, req)
 		runtime.ReadMemStats(&after)
 		if used := after.TotalAlloc - before.TotalAlloc; err != nil || used > 4<<20 {
 			t.Errorf("%s: %d MiB for a pattern of %d bytes, error %v", name, used>>20, len(pattern), err)

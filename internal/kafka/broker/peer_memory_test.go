@@ -17,6 +17,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -39,8 +40,8 @@ func TestAForwardedOffsetFetchIsBounded(t *testing.T) {
 	f.topic("t", 20)
 	n, id := f.nodes[1], idOf(2, "g")
 	var received atomic.Int64
-	n.b.cfg.MaxAnswerBytes = limit
-	n.b.cfg.Forwarder = observed{n.b.cfg.Forwarder, func(a []byte) { received.Add(int64(len(a))) }}
+	n.b.env.MaxAnswerBytes = limit
+	n.b.env.Forwarder = observed{n.b.env.Forwarder, func(a []byte) { received.Add(int64(len(a))) }}
 	c := n.dial(t, "one")
 	findCoordinator(c, 4, id)
 	commit := kmsg.NewPtrOffsetCommitRequest()
@@ -58,16 +59,16 @@ func TestAForwardedOffsetFetchIsBounded(t *testing.T) {
 		fetch := func(times int) (held int64, err error) {
 			req := kmsg.NewPtrOffsetFetchRequest()
 			req.Groups = slices.Repeat([]kmsg.OffsetFetchRequestGroup{{Group: id, MemberEpoch: -1, Topics: topics}}, times)
-			rc := &RequestContext{Key: 9, Version: 8, Mode: ListenerConfig{OneAddress: true}}
-			defer n.b.releaseAbove(rc, 0)
+			rc := &request.Context{Key: 9, Version: 8, Mode: request.ListenerConfig{OneAddress: true}}
+			defer n.b.env.ReleaseAbove(rc, 0)
 			_, err = handleOffsetFetch(n.b, t.Context(), rc, req)
-			return rc.held, err
+			return rc.Reserved(), err
 		}
 		if held, err := fetch(1); err != nil || held < size {
 			t.Errorf("%s: %d bytes are counted for an answer of %d: %v", name, held, size, err)
 		}
 		received.Store(0)
-		if _, err := fetch(groups); err == nil || received.Load() > limit+(parallelLookups+1)*2*size {
+		if _, err := fetch(groups); err == nil || received.Load() > limit+(request.ParallelLookups+1)*2*size {
 			t.Errorf("%s: %d bytes were collected with a limit of %d: %v", name, received.Load(), limit, err)
 		}
 	}
@@ -81,17 +82,17 @@ func TestAForwardedFetchLetsGoOfTheRecordsThatItCuts(t *testing.T) {
 	fillPart(t, f, topic, 1, 10, 100_000)
 	n.hosted = func(string, int32) bool { return false }
 	var whole weak.Pointer[byte]
-	n.b.cfg.Forwarder = observed{n.b.cfg.Forwarder, func(answer []byte) {
+	n.b.env.Forwarder = observed{n.b.env.Forwarder, func(answer []byte) {
 		whole = weak.Make(&answer[0])
 		n.b.fetchHeld.Add(12<<20 - 1)
 	}}
 	req := fetchReq(topic, 0, 0, 0)
 	req.SetVersion(12)
-	resp, err := handleFetch(n.b, t.Context(), &RequestContext{Key: 1, Version: 12, Mode: ListenerConfig{OneAddress: true}}, req)
+	resp, err := handleFetch(n.b, t.Context(), &request.Context{Key: 1, Version: 12, Mode: request.ListenerConfig{OneAddress: true}}, req)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer resp.(*fetchResponse).free()
+	defer resp.(*fetchResponse).Release()
 	until(t, "the node's answer is freed", func() bool { runtime.GC(); return whole.Value() == nil })
 }
 
@@ -173,7 +174,7 @@ func TestRecordsForAnotherNodeCountUntilTheyAreSent(t *testing.T) {
 		t.Fatal(err)
 	}
 	until(t, "connected", func() bool { return peers.Connected(2) })
-	front.b.cfg.Forwarder = undated{peers}
+	front.b.env.Forwarder = undated{peers}
 
 	c, req := front.dial(t, "one"), fetchReq(topic, 0, 0)
 	req.MaxBytes, req.Topics[0].Partitions[0].PartitionMaxBytes = 20<<20, 20<<20

@@ -28,8 +28,8 @@ func (c *secondNodeBehind) Await(ctx context.Context, cond func() bool) error {
 func TestAChangeOfPermissionsWaitsForAllNodes(t *testing.T) {
 	f, _ := governed(t, 2, "root")
 	cluster := &secondNodeBehind{fleetNode: f.nodes[1]}
-	b := &Broker{cfg: cluster.b.cfg, log: cluster.b.log}
-	b.cfg.Cluster = cluster
+	b := cluster.b
+	b.env.Cluster = cluster
 	b.changeSecurity(t.Context(), func(context.Context) []controller.SecurityResult {
 		return []controller.SecurityResult{{Index: cluster.ImageIndex(1)}}
 	})

@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // quotaFleet has one node with a stopped clock, and quotas for all clients.
@@ -31,7 +32,7 @@ func quotaFleet(t *testing.T, all map[quota.Kind]float64) (*fleet, *clock.Sim) {
 			img.Quotas = img.Quotas.With(quota.Change{Entity: e, Kind: k, Value: v})
 		}
 	})
-	return f, f.nodes[1].b.cfg.Clock.(*clock.Sim)
+	return f, f.nodes[1].b.env.Clock.(*clock.Sim)
 }
 
 // wantHeld asserts that the next request of a client is answered after a wait, and not before. It
@@ -189,14 +190,14 @@ func TestWaitsAreNotCountedAsWork(t *testing.T) {
 	}
 
 	b := f.nodes[1].b
-	rc := &RequestContext{Quota: b.guard.Connect(auth.Connection{}).Meter(nil)}
+	rc := &request.Context{Quota: b.guard.Connect(auth.Connection{}).Meter(nil)}
 	began := rc.Quota.Begin()
 	if began.IsZero() {
 		t.Fatal("the request is not timed")
 	}
 	answered := make(chan error)
 	go func() {
-		_, err := waitAtRest(b, t.Context(), rc, func(done func(int, error)) { clk.AfterFunc(20*time.Second, func() { done(1, nil) }) })
+		_, err := request.WaitAtRest(b.env, t.Context(), rc, func(done func(int, error)) { clk.AfterFunc(20*time.Second, func() { done(1, nil) }) })
 		rc.Quota.Work(began)
 		rc.Quota.SpendTime()
 		answered <- err

@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // movingCluster is an adminCluster whose controller records what it is asked for, and refuses the
@@ -62,7 +63,7 @@ func (c *adminCluster) ChangeQuotas(context.Context, [][]quota.Change, bool) []c
 func newMoving(t *testing.T) (*movingCluster, *Broker) {
 	c := &movingCluster{adminCluster: newAdminCluster()}
 	b := c.broker(t)
-	b.cfg.Controller = c
+	b.env.Controller = c
 	return c, b
 }
 
@@ -135,7 +136,7 @@ func TestMetadataOfAMovingPartition(t *testing.T) {
 	img := c.Image()
 	resp := &kmsg.MetadataResponse{Topics: []kmsg.MetadataResponseTopic{{Partitions: make([]kmsg.MetadataResponseTopicPartition, 3)}}}
 	for i, p := range img.Topics.At("a").Partitions {
-		b.metadataPartition(img, &RequestContext{Version: 12}, p, &resp.Topics[0].Partitions[i])
+		b.metadataPartition(img, &request.Context{Version: 12}, p, &resp.Topics[0].Partitions[i])
 	}
 	for i, want := range [][2][]int32{{{1, 2}, {1, 2}}, {{2, 3, 1}, {2, 1}}, {{1, 2}, {1}}} {
 		if p := resp.Topics[0].Partitions[i]; !slices.Equal(p.Replicas, want[0]) || !slices.Equal(p.ISR, want[1]) {

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // In these tests a request names the same thing many times, and its answer must not grow without a
@@ -18,11 +20,11 @@ func TestForwardedConfigsAreBounded(t *testing.T) {
 	req.IncludeDocumentation, req.IncludeSynonyms = true, true
 	for times, fits := range map[int]bool{2: true, 100: false} {
 		req.Resources = slices.Repeat([]kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "1"}}, times)
-		b, rc := f.nodes[2].b, &RequestContext{Key: 32, Version: 4, Mode: ListenerConfig{OneAddress: true}}
+		b, rc := f.nodes[2].b, &request.Context{Key: 32, Version: 4, Mode: request.ListenerConfig{OneAddress: true}}
 		if _, err := handleDescribeConfigs(b, t.Context(), rc, req); (err == nil) != fits {
 			t.Errorf("%d times: %v", times, err)
 		}
-		b.releaseAbove(rc, 0)
+		b.env.ReleaseAbove(rc, 0)
 	}
 }
 

@@ -58,7 +58,7 @@ func (c *produceCall) resend(ctx context.Context, round int) bool {
 		return false
 	}
 	c.mu.Lock()
-	c.left, c.done, c.broke = len(todo), make(chan struct{}), false
+	c.left, c.done, c.broke = int32(len(todo)), make(chan struct{}), false
 	for _, i := range todo {
 		c.slots[i].finished = false
 	}
@@ -66,7 +66,7 @@ func (c *produceCall) resend(ctx context.Context, round int) bool {
 	c.b.metrics.resent.Add(float64(len(todo)))
 	for _, i := range todo {
 		s := &c.slots[i]
-		s.to.Node, s.to.Epoch = c.b.cfg.Cluster.Leader(s.part.Group)
+		s.to.Node, s.to.Epoch = c.b.env.Cluster.Leader(s.part.Group)
 		s.incarnation = c.b.incarnations.Next() // the leader's node refuses later batches on the broken route
 		s.records = bytes.Clone(s.records)      // the old ones may still be on their way to a follower, in an entry that was not committed
 		copy(s.records, s.header[:])
@@ -78,13 +78,13 @@ func (c *produceCall) resend(ctx context.Context, round int) bool {
 // awaitLeaders waits until the partitions of these batches have other leaders than those that the
 // batches were sent to, for pause at most.
 func (c *produceCall) awaitLeaders(ctx context.Context, todo []int, pause time.Duration) {
-	ctx, cancel := clock.WithTimeout(ctx, c.b.cfg.Clock, pause)
+	ctx, cancel := clock.WithTimeout(ctx, c.b.env.Clock, pause)
 	defer cancel()
 	// If the time runs out the batches are sent anyway: the same leader may take them now.
-	_ = c.b.cfg.Cluster.Await(ctx, func() bool {
+	_ = c.b.env.Cluster.Await(ctx, func() bool {
 		for _, i := range todo {
 			s := &c.slots[i]
-			if node, epoch := c.b.cfg.Cluster.Leader(s.part.Group); (proxy.Leader{Node: node, Epoch: epoch}) == s.to {
+			if node, epoch := c.b.env.Cluster.Leader(s.part.Group); (proxy.Leader{Node: node, Epoch: epoch}) == s.to {
 				return false
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/raft/transport"
@@ -327,10 +328,10 @@ func TestABatchThatIsTooLargeToForwardIsNotSentAgain(t *testing.T) {
 
 // A client sends a batch again after these errors, so no later batch may be written before it.
 func TestErrorsThatClientsRetryBreakTheRoute(t *testing.T) {
-	for _, c := range codes {
-		want := c.code.Retriable && c.err != partition.ErrCorrupt && c.err != partition.ErrEarlyBatch
-		if got := breaksRoute(c.err); got != want {
-			t.Errorf("%v (%s): %t", c.err, c.code.Message, got)
+	for err, code := range request.MappedErrors() {
+		want := code.Retriable && err != partition.ErrCorrupt && err != partition.ErrEarlyBatch
+		if got := breaksRoute(err); got != want {
+			t.Errorf("%v (%s): %t", err, code.Message, got)
 		}
 	}
 }
@@ -434,7 +435,7 @@ func TestAProducerThatNeverPausesGetsPastAFailure(t *testing.T) {
 
 // oldLeader is the cluster as seen by a node that has not heard of a change of leaders.
 type oldLeader struct {
-	Cluster
+	request.Cluster
 	node, epoch int32
 }
 
@@ -470,7 +471,7 @@ func TestARedirectIsNotForgottenAmongMany(t *testing.T) {
 		clk := clock.NewSim(time.Unix(1_700_000_000, 0))
 		f := newDryFleet(t, 2, func(_ int32, c *Config) { c.Clock = clk })
 		b, part := f.nodes[1].b, f.topic("t", 1, 2).Partitions[0]
-		c := &produceCall{b: b, rc: &RequestContext{conn: &conn{}}, req: &kmsg.ProduceRequest{Acks: -1}}
+		c := &produceCall{b: b, conn: &conn{}, rc: &request.Context{}, req: &kmsg.ProduceRequest{Acks: -1}}
 		c.routes().Clock, c.routes().Incarnations = clk, &b.incarnations
 		leader := proxy.Leader{Node: 2, Epoch: 1}
 		redirects := func(raftGroup uint64) bool {

@@ -16,6 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord/group/share"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // This file decides where dead letters may go. A letter copies from one topic to another, so the
@@ -38,7 +39,7 @@ func directsLetters(edits []config.Op, after config.Values) bool {
 // checkDirector returns the director that a change of configs stores, or the zero value if it
 // stores none. It refuses a client that may not direct the letters. The director is stored also
 // while ACLs are off, so that they apply to the letters once they are enforced.
-func checkDirector(b *Broker, ctx context.Context, rc *RequestContext, img *metadata.Image, a alteration) (metadata.Director, error) {
+func checkDirector(b *Broker, ctx context.Context, rc *request.Context, img *metadata.Image, a alteration) (metadata.Director, error) {
 	if a.kind != kmsg.ConfigResourceTypeGroupConfig || rc.Who == nil {
 		return metadata.Director{}, nil
 	}
@@ -63,16 +64,16 @@ func checkDirector(b *Broker, ctx context.Context, rc *RequestContext, img *meta
 }
 
 // mayDirect returns the error for a client that wants a group's dead letters in a topic, or nil.
-func mayDirect(b *Broker, ctx context.Context, rc *RequestContext, group, letters string) error {
+func mayDirect(b *Broker, ctx context.Context, rc *request.Context, group, letters string) error {
 	if rc.Policy == nil || rc.Policy.Super[rc.Who.Principal] {
 		return nil
 	}
 	if !b.guard.May(rc.Subject, auth.Write, auth.Topic, letters) {
-		return coded(kerr.TopicAuthorizationFailed, fmt.Sprintf("Directing dead letters to %s needs the permission Write on that topic.", shortName(letters)))
+		return request.Coded(kerr.TopicAuthorizationFailed, fmt.Sprintf("Directing dead letters to %s needs the permission Write on that topic.", request.ShortName(letters)))
 	}
 	for _, jobs := range topicsOfJobs(b, ctx, group) {
 		if !b.guard.May(rc.Subject, auth.Read, auth.Topic, jobs) { // The client may not know the topic's name either.
-			return coded(kerr.TopicAuthorizationFailed, "Directing dead letters needs the permission Read on all topics of the group's jobs.")
+			return request.Coded(kerr.TopicAuthorizationFailed, "Directing dead letters needs the permission Read on all topics of the group's jobs.")
 		}
 	}
 	return nil
@@ -84,15 +85,15 @@ func topicsOfJobs(b *Broker, ctx context.Context, group string) (topics []string
 	if b.cfg.Groups == nil {
 		return nil
 	}
-	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, callTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, request.CallTimeout)
 	defer cancel()
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	node := b.coordinatorNode(img, b.offsetsPartition(img, group))
 	if node < 0 {
 		return nil
 	}
-	if node == b.cfg.Cluster.NodeID() {
-		d, err := wait(b, ctx, callTimeout, func(done func(share.Description, error)) { b.cfg.Groups.DescribeShare(group, done) })
+	if node == b.env.Cluster.NodeID() {
+		d, err := request.Wait(b.env, ctx, request.CallTimeout, func(done func(share.Description, error)) { b.cfg.Groups.DescribeShare(group, done) })
 		if err != nil {
 			return nil
 		}
@@ -104,7 +105,7 @@ func topicsOfJobs(b *Broker, ctx context.Context, group string) (topics []string
 		return topics
 	}
 	ask := &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}}
-	answer, err := b.askPeer(ctx, access.OwnPermit, node, ask)
+	answer, err := b.env.AskPeer(ctx, access.OwnPermit, node, ask)
 	if err != nil {
 		return nil
 	}
@@ -141,21 +142,21 @@ func (r letterRoute) refusal(img *metadata.Image, layers config.Layers, policy *
 		as := access.Subject{Who: access.NewCaller(d.Principal, d.Host), Policy: policy}
 		const lacks = "%s has directed the letters of group %q, and lacks the permission %s on topic %q"
 		if !may(as, auth.Write, auth.Topic, r.letters) {
-			return fmt.Errorf(lacks, d.Principal, shortName(r.group), auth.Write, shortName(r.letters))
+			return fmt.Errorf(lacks, d.Principal, request.ShortName(r.group), auth.Write, request.ShortName(r.letters))
 		}
 		if !may(as, auth.Read, auth.Topic, r.jobs) {
-			return fmt.Errorf(lacks, d.Principal, shortName(r.group), auth.Read, r.jobs)
+			return fmt.Errorf(lacks, d.Principal, request.ShortName(r.group), auth.Read, r.jobs)
 		}
 	}
 	t := img.Topics.At(r.letters)
 	if t == nil && strings.EqualFold(layers.BrokerValue(config.DeadLetterAutoCreate), "true") {
 		if directed && r.copies && access.Enforced(policy) && policy.Open(r.letters) && !policy.Open(r.jobs) {
-			return fmt.Errorf("topic %q needs an ACL before it is created, or everyone could read the jobs there", shortName(r.letters))
+			return fmt.Errorf("topic %q needs an ACL before it is created, or everyone could read the jobs there", request.ShortName(r.letters))
 		}
 		return nil
 	}
 	if t == nil || t.OfRegistry() || t.Mirror.ReadOnly() || !layers.Topic(t.Configs).Bool(config.DeadLetterEnable) {
-		return fmt.Errorf("topic %q must exist, with %s=true", shortName(r.letters), config.DeadLetterEnable)
+		return fmt.Errorf("topic %q must exist, with %s=true", request.ShortName(r.letters), config.DeadLetterEnable)
 	}
 	return nil
 }
@@ -164,12 +165,12 @@ func (r letterRoute) refusal(img *metadata.Image, layers config.Layers, policy *
 const maxRefusedRoutes = 10_000
 
 // describeLetters answers the adminapi.LettersQuery in the tags of a request, if there is one.
-func describeLetters(b *Broker, rc *RequestContext, from, to *kmsg.Tags) {
+func describeLetters(b *Broker, rc *request.Context, from, to *kmsg.Tags) {
 	q, err := adminapi.Get[adminapi.LettersQuery](from, adminapi.LettersTag)
 	if err != nil {
 		return
 	}
-	img := b.cfg.Cluster.Image()
+	img := b.env.Cluster.Image()
 	status := adminapi.LettersStatus{Refused: refusedRoutes(b, rc, img, q.Jobs)}
 	if q.Unchecked && b.guard.Sees(rc.Subject, auth.DescribeConfigs, auth.Cluster, auth.ClusterName) {
 		status.Unchecked = uncheckedLetters(img)
@@ -179,7 +180,7 @@ func describeLetters(b *Broker, rc *RequestContext, from, to *kmsg.Tags) {
 
 // refusedRoutes returns adminapi.LettersStatus.Refused for the groups and topics that the client
 // may describe.
-func refusedRoutes(b *Broker, rc *RequestContext, img *metadata.Image, jobs map[string][]string) map[string]map[string]string {
+func refusedRoutes(b *Broker, rc *request.Context, img *metadata.Image, jobs map[string][]string) map[string]map[string]string {
 	refused, count := map[string]map[string]string{}, 0
 	for group, topics := range jobs {
 		if !b.guard.Sees(rc.Subject, auth.Describe, auth.Group, group) {

@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
@@ -87,17 +88,17 @@ func (s *Shares) DeadRecords(p *partition.Partition, group string) {
 func (l *deadLetters) schedule(job letterJob) {
 	l.jobsMu.Lock()
 	defer l.jobsMu.Unlock()
-	if l.ready = append(l.ready, job); l.writers < maxLetterWriters && l.start(l.work) {
+	if l.ready = append(l.ready, job); l.writers < maxLetterWriters && l.Start(l.work) {
 		l.writers++
 	}
 }
 
 // scheduleAfter lets a job wait for a download without a writer, which other jobs may need.
 func (l *deadLetters) scheduleAfter(download *objformat.Coming, job letterJob) {
-	l.b.cfg.Clock.AfterFunc(downloadPause, func() {
+	l.b.env.Clock.AfterFunc(downloadPause, func() {
 		if download.Ended() {
 			l.schedule(job)
-		} else if l.ctx.Err() == nil {
+		} else if l.Context().Err() == nil {
 			l.scheduleAfter(download, job)
 		}
 	})
@@ -105,7 +106,7 @@ func (l *deadLetters) scheduleAfter(download *objformat.Coming, job letterJob) {
 
 func (l *deadLetters) work() {
 	l.jobsMu.Lock()
-	for len(l.ready) > 0 && l.ctx.Err() == nil {
+	for len(l.ready) > 0 && l.Context().Err() == nil {
 		job := l.ready[0]
 		l.ready, l.listed[job] = slices.Delete(l.ready, 0, 1), false
 		l.jobsMu.Unlock()
@@ -116,12 +117,12 @@ func (l *deadLetters) work() {
 			l.refused[job] = wrong
 		}
 		switch coming, _ := errors.AsType[*objformat.Coming](err); {
-		case l.ctx.Err() != nil:
+		case l.Context().Err() != nil:
 		case coming != nil:
 			l.scheduleAfter(coming, job)
 		case err != nil:
-			l.b.complain("dead letters can't be written; their records wait", "group", shortName(job.group), "topic", job.from.Topic(), "partition", job.from.Index(), "error", err)
-			l.b.cfg.Clock.AfterFunc(letterPause, func() { l.schedule(job) })
+			l.b.env.Complain("dead letters can't be written; their records wait", "group", request.ShortName(job.group), "topic", job.from.Topic(), "partition", job.from.Index(), "error", err)
+			l.b.env.Clock.AfterFunc(letterPause, func() { l.schedule(job) })
 		case more || l.listed[job]:
 			l.ready = append(l.ready, job)
 		default:
@@ -139,9 +140,9 @@ func (l *deadLetters) step(job letterJob) (more bool, err error) {
 	if len(op.Marks) == 0 || job.from.Leading() == 0 {
 		return false, nil
 	}
-	ctx, cancel := clock.WithTimeout(l.ctx, l.b.cfg.Clock, l.b.cfg.RequestTimeout)
+	ctx, cancel := clock.WithTimeout(l.Context(), l.b.env.Clock, l.b.env.RequestTimeout)
 	defer cancel()
-	img, err := l.b.cfg.Controller.Read(ctx) // An old image could say that the group wants no letters, or have old ACLs.
+	img, err := l.b.env.Controller.Read(ctx) // An old image could say that the group wants no letters, or have old ACLs.
 	if err != nil {
 		return false, err
 	}
@@ -156,7 +157,7 @@ func (l *deadLetters) step(job letterJob) (more bool, err error) {
 			return false, err
 		}
 		configs := l.b.configLayers(img).Topic(to.Configs)
-		batch := letterBatch{letterJob: job, Builder: record.NewBuilder(), now: l.b.cfg.Clock.Now().UnixMilli(),
+		batch := letterBatch{letterJob: job, Builder: record.NewBuilder(), now: l.b.env.Clock.Now().UnixMilli(),
 			limit: int(configs.Int("max.message.bytes")) - record.BatchOverhead, mayPack: configs.String("compression.type") == "producer"}
 		if op.Marks, err = batch.fill(op.Marks, route.copies); err != nil {
 			return false, err
@@ -184,11 +185,11 @@ func (l *deadLetters) topic(ctx context.Context, img *metadata.Image, route lett
 		return t, nil
 	}
 	ask := controller.NewTopic{Name: route.letters, Partitions: -1, ReplicationFactor: -1, Configs: map[string]string{config.DeadLetterEnable: "true"}}
-	created, err := resultAt(l.b.cfg.Controller.CreateTopics(ctx, []controller.NewTopic{ask}, false), 0)
+	created, err := request.ResultAt(l.b.env.Controller.CreateTopics(ctx, []controller.NewTopic{ask}, false), 0)
 	if err != nil {
 		return nil, err
 	}
-	img, _ = latestImage(l.b, ctx)
+	img, _ = l.b.env.LatestImage(ctx)
 	if t := img.TopicsByID.At(created.ID); t != nil {
 		return t, nil
 	}
@@ -203,19 +204,19 @@ func (l *deadLetters) send(ctx context.Context, raftGroup uint64, letters *recor
 	var v verdict
 	done := func(o proxy.Outcome) {
 		if o.Err != nil {
-			v.done(coded(o.Err, o.Message))
+			v.done(request.Coded(o.Err, o.Message))
 		} else {
 			v.done(nil)
 		}
 	}
-	node, epoch := l.b.cfg.Cluster.Leader(raftGroup)
+	node, epoch := l.b.env.Cluster.Leader(raftGroup)
 	switch batch := (&proxy.Batch{RaftGroup: raftGroup, Epoch: epoch, Conn: l.b.connIDs.Add(1), Records: records}); {
 	case node < 0:
 		return kerr.LeaderNotAvailable
-	case node == l.b.cfg.Cluster.NodeID():
+	case node == l.b.env.Cluster.NodeID():
 		l.b.produceForwarded(batch, false, done)
 	default:
-		proxy.Forward(l.b.cfg.Forwarder, node, batch, done)
+		proxy.Forward(l.b.env.Forwarder, node, batch, done)
 	}
 	return v.wait(l.b, ctx)
 }
@@ -242,7 +243,7 @@ func (b *letterBatch) fill(dead []share.Mark, copies bool) ([]share.Mark, error)
 	for b.wants(math.MaxInt64) {
 		at := b.left[0].First
 		if copies {
-			res, err := b.from.Fetch(FetchRequest{Offset: at, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
+			res, err := b.from.Fetch(partition.FetchRequest{Offset: at, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
 			if _, coming := errors.AsType[*objformat.Coming](err); coming && len(b.added) > 0 {
 				break // The next batch goes on here.
 			}

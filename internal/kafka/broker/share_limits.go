@@ -48,7 +48,7 @@ func (r *sessionRefusals) recent(group string, now time.Time) bool {
 // node leads, if any does.
 func (s *Shares) Limit(p *partition.Partition, group string) share.Limit {
 	limit := p.Shares().Limit(group)
-	if limit == share.NoLimit && s.refusals.recent(group, s.b.cfg.Clock.Now()) {
+	if limit == share.NoLimit && s.refusals.recent(group, s.b.env.Clock.Now()) {
 		return share.SessionLimit
 	}
 	return limit

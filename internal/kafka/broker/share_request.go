@@ -16,6 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
@@ -26,7 +27,7 @@ import (
 // of the same two APIs, which they carry out without a session.
 type shareRequest struct {
 	b      *Broker
-	rc     *RequestContext
+	rc     *request.Context
 	may    access.Permit
 	member partition.ShareMember
 	config *shareConfig
@@ -60,7 +61,7 @@ type sharePart struct {
 	locked      []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord
 }
 
-func newShareRequest(b *Broker, rc *RequestContext, group, member *string, epoch int32) *shareRequest {
+func newShareRequest(b *Broker, rc *request.Context, group, member *string, epoch int32) *shareRequest {
 	op := &shareRequest{b: b, rc: rc, epoch: epoch, byKey: map[consumer.Partition]*sharePart{}}
 	if group != nil {
 		op.member.Group = *group
@@ -68,10 +69,10 @@ func newShareRequest(b *Broker, rc *RequestContext, group, member *string, epoch
 	if member != nil {
 		op.member.ID = *member
 	}
-	op.config = b.shares.config(b.cfg.Cluster.Image(), op.member.Group)
+	op.config = b.shares.config(b.env.Cluster.Image(), op.member.Group)
 	op.member.Settings = op.config.Settings
 	if rc.FromPeer {
-		op.member.Via = 1 + int64(rc.peer)
+		op.member.Via = 1 + int64(rc.Peer)
 	}
 	return op
 }
@@ -102,14 +103,14 @@ func nameSharePart[B ackBatch | kmsg.ShareFetchRequestTopicPartitionAcknowledgem
 func (op *shareRequest) begin() error {
 	m, f := &op.member, op.fetch
 	if m.Group == "" || len(m.Group) > math.MaxInt16 {
-		return coded(kerr.InvalidRequest, "the group id is empty or too long")
+		return request.Coded(kerr.InvalidRequest, "the group id is empty or too long")
 	}
 	var err error
 	switch op.may = op.b.guard.Permit(op.rc.Subject, auth.Read, auth.Group, m.Group); {
 	case !op.may.Given():
 		err = kerr.GroupAuthorizationFailed
 	case m.ID == "" || len(m.ID) > consumer.MaxName:
-		err = coded(kerr.InvalidRequest, "the member id is empty or too long")
+		err = request.Coded(kerr.InvalidRequest, "the member id is empty or too long")
 	case op.rc.FromPeer:
 		op.wanted = op.parts
 	case f == nil && op.epoch == 0:
@@ -117,13 +118,13 @@ func (op *shareRequest) begin() error {
 	case f == nil:
 		err = op.b.shares.sessions.enter(op, nil)
 	case op.epoch == 0 && op.acked:
-		err = coded(kerr.InvalidRequest, "a request that opens a share session can't have acknowledgements")
+		err = request.Coded(kerr.InvalidRequest, "a request that opens a share session can't have acknowledgements")
 	case op.renews && f.MaxBytes|f.MinBytes|f.MaxRecords|f.MaxWaitMillis != 0:
-		err = coded(kerr.InvalidRequest, "a request that renews locks must have 0 for its limits of bytes, records and time")
+		err = request.Coded(kerr.InvalidRequest, "a request that renews locks must have 0 for its limits of bytes, records and time")
 	default:
 		err = op.b.shares.sessions.enter(op, f.ForgottenTopicsData)
 		if errors.Is(err, kerr.ShareSessionLimitReached) {
-			op.b.shares.refusals.add(m.Group, op.b.cfg.Clock.Now())
+			op.b.shares.refusals.add(m.Group, op.b.env.Clock.Now())
 		}
 	}
 	if err == nil {
@@ -135,7 +136,7 @@ func (op *shareRequest) begin() error {
 
 // resolve finds the leaders of partitions.
 func (op *shareRequest) resolve(parts []*sharePart) {
-	img := op.b.cfg.Cluster.Image()
+	img := op.b.env.Cluster.Image()
 	for _, p := range parts {
 		if k := op.find(img, p); k != nil {
 			p.err = k
@@ -144,19 +145,19 @@ func (op *shareRequest) resolve(parts []*sharePart) {
 }
 
 func (op *shareRequest) find(img *metadata.Image, p *sharePart) *kerr.Error {
-	t, k := findTopic(img, true, "", p.Topic)
+	t, k := request.FindTopic(img, true, "", p.Topic)
 	if k != nil {
 		return k
 	}
 	if !op.b.guard.May(op.rc.Subject, auth.Read, auth.Topic, t.Name) {
 		return kerr.TopicAuthorizationFailed
 	}
-	at, k := findPartition(t, p.Index)
+	at, k := request.FindPartition(t, p.Index)
 	if k != nil {
 		return k
 	}
 	p.raftGroup = at.Group
-	if p.node, _ = op.b.elsewhere(op.rc, at.Group); p.node >= 0 {
+	if p.node, _ = op.b.env.Elsewhere(op.rc, at.Group); p.node >= 0 {
 		return nil
 	}
 	local := op.b.shares.replica(at.Group)
@@ -180,7 +181,7 @@ func (op *shareRequest) beginAcks() {
 			p.ackErr = cmp.Or(p.err, share.CheckAcks(p.acks, highest))
 		}
 		if p.ackErr == nil && !op.config.renew && slices.ContainsFunc(p.acks, renews) {
-			p.ackErr = coded(kerr.InvalidRecordState, "the group does not allow to renew locks ("+config.ShareRenew+")")
+			p.ackErr = request.Coded(kerr.InvalidRecordState, "the group does not allow to renew locks ("+config.ShareRenew+")")
 		}
 		if p.ackErr != nil {
 			p.acks = nil
@@ -221,13 +222,13 @@ func (op *shareRequest) finishAcks(ctx context.Context) {
 	if !op.acked && op.epoch != -1 {
 		return
 	}
-	ctx, cancel := clock.WithTimeout(ctx, op.b.cfg.Clock, op.b.cfg.RequestTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, op.b.env.Clock, op.b.env.RequestTimeout)
 	defer cancel()
 	var work []func()
 	for _, parts := range byNode(slices.DeleteFunc(slices.Clone(op.parts), func(p *sharePart) bool { return p.node < 0 || !op.settles(p) })) {
 		work = append(work, func() { op.forwardAcks(ctx, parts) })
 	}
-	inParallel(op.b.cfg.Clock, work, parallelLookups)
+	request.InParallel(op.b.env.Clock, work, request.ParallelLookups)
 	for _, p := range op.parts {
 		if p.verdict != nil {
 			p.acknowledged(p.verdict.wait(op.b, ctx))
@@ -245,9 +246,9 @@ func (op *shareRequest) forwardAcks(ctx context.Context, parts []*sharePart) {
 		req.Topics = append(req.Topics, kmsg.ShareAcknowledgeRequestTopic{TopicID: p.Topic, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{part}})
 		p.acknowledged(kerr.RequestTimedOut) // unless the answer says otherwise
 	}
-	ctx, cancel := clock.WithTimeout(ctx, op.b.cfg.Clock, remoteGrace)
+	ctx, cancel := clock.WithTimeout(ctx, op.b.env.Clock, request.RemoteGrace)
 	defer cancel()
-	answer, err := op.b.askPeer(ctx, op.may, parts[0].node, req)
+	answer, err := op.b.env.AskPeer(ctx, op.may, parts[0].node, req)
 	if err != nil {
 		return
 	}
@@ -263,11 +264,11 @@ func (op *shareRequest) forwardAcks(ctx context.Context, parts []*sharePart) {
 // answer returns the answer in the form of a ShareFetch. err is that of begin.
 func (op *shareRequest) answer(err error) *kmsg.ShareFetchResponse {
 	b, resp := op.b, kmsg.NewPtrShareFetchResponse()
-	if resp.ErrorCode, resp.ErrorMessage = b.refusal(op.rc, err); err != nil {
+	if resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(op.rc, err); err != nil {
 		return resp
 	}
 	resp.AcquisitionLockTimeoutMillis = int32(op.config.LockDuration.Milliseconds())
-	nodes, topics := nodeSet{img: b.cfg.Cluster.Image(), mode: op.rc.Mode}, map[[16]byte]int{}
+	nodes, topics := request.NodeSet{Image: b.env.Cluster.Image(), Mode: op.rc.Mode}, map[[16]byte]int{}
 	for _, p := range op.parts {
 		if !p.named && (op.epoch == -1 || p.err == nil && len(p.locked) == 0) {
 			continue
@@ -277,12 +278,12 @@ func (op *shareRequest) answer(err error) *kmsg.ShareFetchResponse {
 			out.Records = []byte{}
 		}
 		if p.err != nil && op.fetch != nil {
-			out.ErrorCode, out.ErrorMessage = b.refusal(op.rc, coded(fetchError(p.err), p.err.Error()))
+			out.ErrorCode, out.ErrorMessage = b.env.Refusal(op.rc, request.Coded(request.FetchError(p.err), p.err.Error()))
 		}
-		out.AcknowledgeErrorCode, out.AcknowledgeErrorMessage = b.refusal(op.rc, p.ackErr)
+		out.AcknowledgeErrorCode, out.AcknowledgeErrorMessage = b.env.Refusal(op.rc, p.ackErr)
 		if moved := kerr.NotLeaderForPartition.Code; out.ErrorCode == moved || out.AcknowledgeErrorCode == moved {
 			out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = -1, -1
-			if l := b.otherLeader(nodes.img, op.rc.Mode, p.raftGroup); nodes.add(l.Node) {
+			if l := b.env.OtherLeader(nodes.Image, op.rc.Mode, p.raftGroup); nodes.Add(l.Node) {
 				out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = l.Node, l.Epoch
 			}
 		}
@@ -293,20 +294,9 @@ func (op *shareRequest) answer(err error) *kmsg.ShareFetchResponse {
 		}
 		resp.Topics[at].Partitions = append(resp.Topics[at].Partitions, out)
 	}
-	for _, n := range nodes.list {
-		at := nodes.at(n)
-		resp.NodeEndpoints = append(resp.NodeEndpoints, kmsg.ShareFetchResponseNodeEndpoint{NodeID: n.ID, Host: at.Host, Port: at.Port, Rack: rackOf(n)})
+	for _, n := range nodes.Nodes {
+		at := nodes.At(n)
+		resp.NodeEndpoints = append(resp.NodeEndpoints, kmsg.ShareFetchResponseNodeEndpoint{NodeID: n.ID, Host: at.Host, Port: at.Port, Rack: request.RackOf(n)})
 	}
 	return resp
-}
-
-// bothStages returns the handler with which a Starter answers other nodes.
-func bothStages(start Starter) Handler {
-	return func(b *Broker, ctx context.Context, rc *RequestContext, req kmsg.Request) (kmsg.Response, error) {
-		finish, err := start(b, ctx, rc, req)
-		if err != nil {
-			return nil, err
-		}
-		return finish(ctx)
-	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 const (
@@ -25,7 +26,7 @@ type sessionKey struct{ group, member string }
 // on which it was opened. shareSessions.mu guards it.
 type shareSession struct {
 	sessionKey
-	conn    *conn
+	conn    *access.Session
 	epoch   int32 // of the next request
 	fetches int
 	// parts has the partitions in which the member may hold records. fetched says which of them it
@@ -43,7 +44,7 @@ type shareSession struct {
 type shareSessions struct {
 	mu     sync.Mutex
 	all    map[sessionKey]*shareSession
-	byConn map[*conn][]*shareSession
+	byConn map[*access.Session][]*shareSession
 	parts  int // of all sessions
 }
 
@@ -137,7 +138,7 @@ func (c *shareSessions) addWanted(op *shareRequest) []*sharePart {
 
 // open opens a session, or begins one anew and keeps its locks. It returns nil at a bound.
 func (c *shareSessions) open(key sessionKey, op *shareRequest) *shareSession {
-	se, on := c.all[key], op.rc.conn
+	se, on := c.all[key], op.rc.Session
 	switch {
 	case (se == nil || se.conn != on) && len(c.byConn[on]) >= maxConnSessions, se == nil && len(c.all) >= op.config.maxSessions:
 		return nil
@@ -170,7 +171,7 @@ func (c *shareSessions) end(se *shareSession) {
 }
 
 // disconnected ends the sessions of a connection, and releases the records of their members.
-func (s *Shares) disconnected(on *conn) {
+func (s *Shares) disconnected(on *access.Session, mode request.ListenerConfig) {
 	c := &s.sessions
 	c.mu.Lock()
 	ended := slices.Clone(c.byConn[on])
@@ -179,25 +180,25 @@ func (s *Shares) disconnected(on *conn) {
 	}
 	c.mu.Unlock()
 	for _, se := range ended {
-		s.release(on.mode, se)
+		s.release(mode, se)
 	}
 }
 
 // release releases the records of a session that has ended. If that fails, their locks expire.
-func (s *Shares) release(mode ListenerConfig, se *shareSession) {
+func (s *Shares) release(mode request.ListenerConfig, se *shareSession) {
 	s.sessions.mu.Lock()
 	_, back := s.sessions.all[se.sessionKey]
 	s.sessions.mu.Unlock()
 	if back { // The locks of its next session here can't be told from these.
 		return
 	}
-	op := newShareRequest(s.b, &RequestContext{Mode: mode}, &se.group, &se.member, -1)
+	op := newShareRequest(s.b, &request.Context{Mode: mode}, &se.group, &se.member, -1)
 	for _, p := range se.parts {
 		op.part(p)
 	}
 	op.may = access.OwnPermit
 	op.resolve(op.parts)
 	if op.beginAcks(); mode.OneAddress {
-		s.start(func() { op.finishAcks(s.ctx) })
+		s.Start(func() { op.finishAcks(s.Context()) })
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
@@ -40,7 +41,7 @@ func (op *shareRequest) maxWait() time.Duration {
 
 // run takes records until it has some, or the client must be answered.
 func (t *shareTake) run(ctx context.Context) {
-	clk, until := t.b.cfg.Clock, t.rc.Received.Add(t.maxWait())
+	clk, until := t.b.env.Clock, t.rc.Received.Add(t.maxWait())
 	t.resolve(t.b.shares.sessions.addWanted(t.shareRequest))
 	var spent bool
 	if t.maxBytes, spent = t.rc.Quota.FetchAllowance(min(max(int(t.fetch.MaxBytes), 0), maxShareBytes)); spent || len(t.wanted) == 0 {
@@ -67,7 +68,7 @@ func (t *shareTake) run(ctx context.Context) {
 			if t.session == nil || !t.session.failing.Load() {
 				break
 			}
-			if soon := clk.Now().Add(errorPause); soon.Before(until) {
+			if soon := clk.Now().Add(request.ErrorPause); soon.Before(until) {
 				until = soon
 			}
 		}
@@ -93,11 +94,11 @@ const gatherPause = 50 * time.Millisecond
 // gather pauses a fetch that has found too few bytes. It holds neither locks nor a turn meanwhile,
 // so other members can take the records. It returns false if the request must end.
 func (t *shareTake) gather(ctx context.Context, until time.Time) bool {
-	clk := t.b.cfg.Clock
+	clk := t.b.env.Clock
 	left := max(until.Sub(clk.Now()), 0)
 	over, stop := clock.After(clk, min(left, gatherPause))
 	defer stop()
-	return clock.Select(clk, t.interrupt, t.b.draining.ch, ctx.Done(), over) == 3 && left > gatherPause
+	return clock.Select(clk, t.interrupt, t.b.env.Draining, ctx.Done(), over) == 3 && left > gatherPause
 }
 
 func (t *shareTake) failed() bool {
@@ -123,10 +124,10 @@ func (t *shareTake) allowed(ctx context.Context) bool {
 func (t *shareTake) takeAny(ctx context.Context) bool {
 	memory := t.b.fetchHeld
 	for _, parts := range byNode(t.wanted) {
-		if !memory.Acquire(ctx, minFetchBytes, fetchMemoryTimeout, t.b.draining.ch) {
+		if !memory.Acquire(ctx, request.MinFetchBytes, request.FetchMemoryTimeout, t.b.env.Draining) {
 			return false
 		}
-		reserved := minFetchBytes + memory.AcquireUpTo(int64(t.maxBytes)-minFetchBytes)
+		reserved := request.MinFetchBytes + memory.AcquireUpTo(int64(t.maxBytes)-request.MinFetchBytes)
 		most, local := min(t.maxBytes, int(reserved)), parts[0].node < 0
 		var got []localDelivery
 		if local {
@@ -136,7 +137,7 @@ func (t *shareTake) takeAny(ctx context.Context) bool {
 		if memory.Release(reserved); local {
 			t.confirm(ctx, got)
 		} else {
-			t.takeRemote(ctx, parts, min(most, minFetchBytes))
+			t.takeRemote(ctx, parts, min(most, request.MinFetchBytes))
 		}
 		if t.bytes > 0 {
 			break
@@ -190,7 +191,7 @@ func (t *shareTake) confirm(ctx context.Context, got []localDelivery) {
 		return
 	}
 	t.unwatch()
-	bounded, cancel := clock.WithTimeout(ctx, t.b.cfg.Clock, confirmTimeout)
+	bounded, cancel := clock.WithTimeout(ctx, t.b.env.Clock, request.ConfirmTimeout)
 	defer cancel()
 	for _, d := range got {
 		p := d.part
@@ -219,9 +220,9 @@ func (t *shareTake) takeRemote(ctx context.Context, parts []*sharePart, maxBytes
 	t.unwatch() // Others must not wait for their turn meanwhile.
 	req := t.forPeer(parts)
 	req.MinBytes, req.MaxBytes, req.MaxRecords = int32(t.minBytes), int32(maxBytes), t.fetch.MaxRecords
-	ctx, cancel := clock.WithTimeout(ctx, t.b.cfg.Clock, remoteGrace)
+	ctx, cancel := clock.WithTimeout(ctx, t.b.env.Clock, request.RemoteGrace)
 	defer cancel()
-	answer, err := t.b.askPeer(ctx, t.may, parts[0].node, req)
+	answer, err := t.b.env.AskPeer(ctx, t.may, parts[0].node, req)
 	if err != nil {
 		for _, p := range parts {
 			p.err = kerr.NotLeaderForPartition
@@ -241,7 +242,7 @@ func (t *shareTake) takeRemote(ctx context.Context, parts []*sharePart, maxBytes
 
 // watch waits until a partition may have records. It returns false if the request must end.
 func (t *shareTake) watch(ctx context.Context, until time.Time) bool {
-	b, clk := t.b, t.b.cfg.Clock
+	b, clk := t.b, t.b.env.Clock
 	left := until.Sub(clk.Now())
 	if left <= 0 || t.waited && !t.failed() {
 		return false
@@ -260,22 +261,21 @@ func (t *shareTake) watch(ctx context.Context, until time.Time) bool {
 				p.ticket = p.local.Ticket()
 				wait = min(wait, p.local.Watch(&t.member, t.waiter))
 			}
-		case b.proxied.polls.Add(1) > maxProxiedPolls:
-			b.proxied.polls.Add(-1)
-			wait = min(wait, errorPause)
+		case !b.env.Polls.TryAcquire():
+			wait = min(wait, request.ErrorPause)
 		default:
 			calls.Go(func() {
-				defer b.proxied.polls.Add(-1)
+				defer b.env.Polls.Release()
 				req := t.forPeer(parts)
 				req.MaxWaitMillis = int32(left.Milliseconds()) + 1
-				_, _ = b.askPeer(remote, t.may, parts[0].node, req) // takeRemote meets an error again
+				_, _ = b.env.AskPeer(remote, t.may, parts[0].node, req) // takeRemote meets an error again
 				answered()
 			})
 		}
 	}
 	expired, stop := clock.After(clk, wait)
 	defer stop()
-	by := clock.Select(clk, t.interrupt, b.draining.ch, expired, t.waiter.C(), remote.Done())
+	by := clock.Select(clk, t.interrupt, b.env.Draining, expired, t.waiter.C(), remote.Done())
 	t.waited = by == 4
 	return by > 2
 }

@@ -16,7 +16,9 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/raft/transport"
@@ -26,18 +28,17 @@ import (
 // leaders of partitions (this file), keeps the sessions of members (share_session.go), takes their
 // acks and gives them records (share_request.go, share_take.go), and writes dead letters.
 type Shares struct {
-	background
+	*request.Background
 	b        *Broker
-	configs  perImage[*sync.Map] // *shareConfig by group; under "" for groups without configs
+	configs  request.PerImage[*sync.Map] // *shareConfig by group; under "" for groups without configs
 	sessions shareSessions
 	refusals sessionRefusals
 	letters  deadLetters
 }
 
 func newShares(b *Broker) *Shares {
-	s := &Shares{b: b}
-	s.init(b.cfg.Clock)
-	s.sessions.all, s.sessions.byConn = map[sessionKey]*shareSession{}, map[*conn][]*shareSession{}
+	s := &Shares{Background: request.NewBackground(b.env.Clock), b: b}
+	s.sessions.all, s.sessions.byConn = map[sessionKey]*shareSession{}, map[*access.Session][]*shareSession{}
 	s.letters.Shares, s.letters.listed, s.letters.refused = s, map[letterJob]bool{}, map[letterJob]wrongLetterTopic{}
 	return s
 }
@@ -54,7 +55,7 @@ type shareConfig struct {
 }
 
 func (s *Shares) config(img *metadata.Image, id string) *shareConfig {
-	known, set := s.configs.of(img, func() *sync.Map { return &sync.Map{} }), img.GroupConfigs.At(id)
+	known, set := s.configs.Of(img, func() *sync.Map { return &sync.Map{} }), img.GroupConfigs.At(id)
 	if len(set) == 0 {
 		id = ""
 	}
@@ -73,12 +74,12 @@ func (s *Shares) config(img *metadata.Image, id string) *shareConfig {
 }
 
 func (s *Shares) settings(id string) share.Settings {
-	return s.config(s.b.cfg.Cluster.Image(), id).Settings
+	return s.config(s.b.env.Cluster.Image(), id).Settings
 }
 
 // Timeouts implements group.Config.Share.
 func (s *Shares) Timeouts(id string) (session, heartbeat time.Duration) {
-	c := s.config(s.b.cfg.Cluster.Image(), id)
+	c := s.config(s.b.env.Cluster.Image(), id)
 	return c.Duration(config.ShareSessionTimeout), c.Duration(config.ShareHeartbeatInterval)
 }
 
@@ -88,11 +89,11 @@ func requireVersion(b *Broker, ctx context.Context, version uint32, feature stri
 	if b.cfg.RequireVersion == nil {
 		return nil
 	}
-	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.env.RequestTimeout)
 	defer cancel()
 	if err := b.cfg.RequireVersion(ctx, version); err != nil {
-		b.complain("clients wait for a feature that all nodes must know", "feature", feature, "error", err)
-		return coded(kerr.CoordinatorNotAvailable, feature+" can't be used yet: "+err.Error())
+		b.env.Complain("clients wait for a feature that all nodes must know", "feature", feature, "error", err)
+		return request.Coded(kerr.CoordinatorNotAvailable, feature+" can't be used yet: "+err.Error())
 	}
 	return nil
 }
@@ -100,33 +101,33 @@ func requireVersion(b *Broker, ctx context.Context, version uint32, feature stri
 // neverRequired reports that requireVersion has never succeeded. Then the cluster has no groups of
 // the types that need the version, and a coordinator may be too old to say so.
 func neverRequired(b *Broker, ctx context.Context, version uint32) bool {
-	if b.cfg.Cluster.Image().MinVersion >= version {
+	if b.env.Cluster.Image().MinVersion >= version {
 		return false
 	}
-	img, outdated := latestImage(b, ctx)
+	img, outdated := b.env.LatestImage(ctx)
 	return !outdated && img.MinVersion < version
 }
 
 // creatingRequest is memberRequest for a request that may create a share group.
-func (s *Shares) creatingRequest(ctx context.Context, rc *RequestContext, id string, req kmsg.Request) (kmsg.Response, error) {
+func (s *Shares) creatingRequest(ctx context.Context, rc *request.Context, id string, req kmsg.Request) (kmsg.Response, error) {
 	if s.b.guard.Sees(rc.Subject, auth.Read, auth.Group, id) {
 		if len(id) > share.MaxID {
-			return nil, coded(kerr.InvalidGroupID, fmt.Sprintf("the id of a share group has at most %d bytes", share.MaxID))
+			return nil, request.Coded(kerr.InvalidGroupID, fmt.Sprintf("the id of a share group has at most %d bytes", share.MaxID))
 		}
 		if err := requireVersion(s.b, ctx, transport.ShareVersion, "share groups"); err != nil {
 			return nil, err
 		}
 	}
-	answer, err := s.b.memberRequest(ctx, rc, id, s.b.cfg.RequestTimeout, req)
+	answer, err := s.b.memberRequest(ctx, rc, id, s.b.env.RequestTimeout, req)
 	if answer == nil && err == nil {
-		_, err = s.b.presentImage(ctx) // The group's configs and topics may be new.
+		_, err = s.b.env.PresentImage(ctx) // The group's configs and topics may be new.
 	}
 	return answer, err
 }
 
 // replica returns this node's replica in a Raft group, or nil.
 func (s *Shares) replica(raftGroup uint64) *partition.Partition {
-	p, _ := s.b.cfg.Partitions.Replica(raftGroup)
+	p, _ := s.b.env.Partitions.Replica(raftGroup)
 	local, _ := p.(*partition.Partition)
 	return local
 }
@@ -134,7 +135,7 @@ func (s *Shares) replica(raftGroup uint64) *partition.Partition {
 // Change implements group.Config.ChangeShares.
 func (s *Shares) Change(c group.ShareCall, done func([]error)) {
 	each := slices.Repeat([]error{group.ErrNotAvailable}, len(c.Changes))
-	if !s.start(func() { s.change(&c, each); done(each) }) {
+	if !s.Start(func() { s.change(&c, each); done(each) }) {
 		done(each)
 	}
 }
@@ -142,14 +143,14 @@ func (s *Shares) Change(c group.ShareCall, done func([]error)) {
 func (s *Shares) change(c *group.ShareCall, each []error) {
 	b := s.b
 	// An old image could have another share.auto.offset.reset, or lack a topic that exists.
-	img, outdated := latestImage(b, s.ctx)
+	img, outdated := b.env.LatestImage(s.Context())
 	log := b.offsetsPartition(img, c.Group)
 	if outdated || log == nil {
 		return
 	}
 	cfg := s.config(img, c.Group)
 	call := proxy.ShareCall{Group: c.Group, Stamp: share.Stamp{Log: log.Group, Term: c.Term, Sequence: c.Sequence}, Committed: cfg.Committed}
-	call.Timestamp, _ = config.ResetTimestamp(cfg.String(config.ShareOffsetReset), b.cfg.Clock.Now())
+	call.Timestamp, _ = config.ResetTimestamp(cfg.String(config.ShareOffsetReset), b.env.Clock.Now())
 	var asked []int
 	for i, ch := range c.Changes {
 		each[i] = nil // A deleted topic needs nothing.
@@ -158,8 +159,8 @@ func (s *Shares) change(c *group.ShareCall, each []error) {
 			asked = append(asked, i)
 		}
 	}
-	for i, r := range s.askLeaders(s.ctx, &call) {
-		if each[asked[i]] = kerr.ErrorForCode(r.Code); r.Code == codeOf(share.ErrFull) {
+	for i, r := range s.askLeaders(s.Context(), &call) {
+		if each[asked[i]] = kerr.ErrorForCode(r.Code); r.Code == request.CodeOf(share.ErrFull) {
 			each[asked[i]] = share.ErrFull
 		}
 	}
@@ -167,13 +168,13 @@ func (s *Shares) change(c *group.ShareCall, each []error) {
 
 // askLeaders passes each item of a call to its partition's leader. It waits out an election.
 func (s *Shares) askLeaders(ctx context.Context, call *proxy.ShareCall) []proxy.ShareResult {
-	clk := s.b.cfg.Clock
+	clk := s.b.env.Clock
 	unreached := proxy.ShareResult{ShareProgress: proxy.ShareProgress{Code: kerr.NotLeaderForPartition.Code, Start: -1, Lag: -1}}
 	results := slices.Repeat([]proxy.ShareResult{unreached}, len(call.Items))
-	for late := clk.Now().Add(reachWait); ; {
+	for late := clk.Now().Add(request.ReachWait); ; {
 		byNode := map[int32][]int{}
 		for i, it := range call.Items {
-			if node, _ := s.b.cfg.Cluster.Leader(it.RaftGroup); node >= 0 && results[i] == unreached {
+			if node, _ := s.b.env.Cluster.Leader(it.RaftGroup); node >= 0 && results[i] == unreached {
 				byNode[node] = append(byNode[node], i)
 			}
 		}
@@ -181,8 +182,8 @@ func (s *Shares) askLeaders(ctx context.Context, call *proxy.ShareCall) []proxy.
 		for _, node := range slices.Sorted(maps.Keys(byNode)) {
 			work = append(work, func() { s.askNode(ctx, node, call, byNode[node], results) })
 		}
-		inParallel(clk, work, parallelLookups)
-		if !slices.Contains(results, unreached) || !clk.Now().Before(late) || clock.Sleep(ctx, clk, reachPause) != nil {
+		request.InParallel(clk, work, request.ParallelLookups)
+		if !slices.Contains(results, unreached) || !clk.Now().Before(late) || clock.Sleep(ctx, clk, request.ReachPause) != nil {
 			return results
 		}
 	}
@@ -198,11 +199,11 @@ func (s *Shares) askNode(ctx context.Context, node int32, call *proxy.ShareCall,
 		}
 		var got []proxy.ShareResult
 		var err error
-		ctx, cancel := clock.WithTimeout(ctx, s.b.cfg.Clock, callTimeout)
-		if node == s.b.cfg.Cluster.NodeID() {
+		ctx, cancel := clock.WithTimeout(ctx, s.b.env.Clock, request.CallTimeout)
+		if node == s.b.env.Cluster.NodeID() {
 			got = s.answerCall(ctx, &part)
 		} else {
-			got, err = proxy.AskShares(ctx, s.b.cfg.Forwarder, node, &part)
+			got, err = proxy.AskShares(ctx, s.b.env.Forwarder, node, &part)
 		}
 		if cancel(); err != nil {
 			return
@@ -220,10 +221,10 @@ func (s *Shares) answerCall(ctx context.Context, call *proxy.ShareCall) []proxy.
 		work[i] = func() {
 			r := &results[i]
 			r.Start, r.Lag = -1, -1
-			r.Code = codeOf(s.answerItem(ctx, call, it, r))
+			r.Code = request.CodeOf(s.answerItem(ctx, call, it, r))
 		}
 	}
-	inParallel(s.b.cfg.Clock, work, proxy.MaxShareItems)
+	request.InParallel(s.b.env.Clock, work, proxy.MaxShareItems)
 	return results
 }
 
@@ -261,12 +262,12 @@ func (s *Shares) commit(ctx context.Context, p *partition.Partition, op share.Op
 }
 
 // verdict is the future outcome of a request to a partition.
-type verdict struct{ future[error] }
+type verdict struct{ request.Future[error] }
 
-func (o *verdict) done(err error) { o.set(err, nil) }
+func (o *verdict) done(err error) { o.Set(err, nil) }
 
 func (o *verdict) wait(b *Broker, ctx context.Context) error {
-	err, late := o.await(b, ctx, b.cfg.RequestTimeout)
+	err, late := o.Await(b.env, ctx, b.env.RequestTimeout)
 	if late != nil {
 		return kerr.RequestTimedOut
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata/metadatatest"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // A request waits behind the earlier ones of its connection, and a JoinGroup can take as long as
@@ -82,7 +83,7 @@ func TestOnlySuperUsersUndoChangesOfSuperUsers(t *testing.T) {
 		for _, name := range []string{config.AuthorizerMode, config.SuperUsers, config.AllowWithoutACL} {
 			a.edits = append(a.edits, config.Op{Kind: config.OpSet, Name: name, Value: kmsg.StringPtr(known[name])})
 		}
-		rc := &RequestContext{Subject: access.Subject{Who: access.NewCaller("User:operator", "127.0.0.1"), Policy: b.guard.Policy()}}
+		rc := &request.Context{Subject: access.Subject{Who: access.NewCaller("User:operator", "127.0.0.1"), Policy: b.guard.Policy()}}
 		if err := b.alterConfigs(t.Context(), rc, []alteration{a}, false)[0]; err != nil {
 			t.Fatal(err)
 		}
@@ -117,7 +118,7 @@ func TestMetadataOnANodeThatCatchesUp(t *testing.T) {
 	c := newAdminCluster()
 	b := c.broker(t)
 	c.edit(func(img *metadata.Image) { c.addTopic(img, "deleted", 1, 1) })
-	b.cfg.Cluster, b.cfg.AutoCreateTopics = &catchingUp{c, c.Image()}, true
+	b.env.Cluster, b.cfg.AutoCreateTopics = &catchingUp{c, c.Image()}, true
 	c.edit(func(img *metadata.Image) { c.addTopic(img, "secret", 1, 1); metadatatest.Delete(img, "deleted") })
 	describe := auth.ACL{
 		Resource:  auth.Resource{Type: auth.Topic, Name: "deleted", Pattern: auth.Literal},
@@ -126,7 +127,7 @@ func TestMetadataOnANodeThatCatchesUp(t *testing.T) {
 	req := &kmsg.MetadataRequest{Version: 12, AllowAutoTopicCreation: true}
 	req.Topics = []kmsg.MetadataRequestTopic{{TopicID: c.Image().Topics.At("secret").ID}, {Topic: kmsg.StringPtr("deleted")}}
 	policy := &auth.Policy{ACLs: (*auth.ACLs)(nil).With([]auth.ACL{describe}, nil)}
-	rc := &RequestContext{Key: req.Key(), Version: 12, Subject: access.Subject{Who: access.NewCaller(auth.Anonymous, "127.0.0.1"), Policy: policy}}
+	rc := &request.Context{Key: req.Key(), Version: 12, Subject: access.Subject{Who: access.NewCaller(auth.Anonymous, "127.0.0.1"), Policy: policy}}
 	resp, err := handleMetadata(b, t.Context(), rc, req)
 	if err != nil {
 		t.Fatal(err)
@@ -154,7 +155,7 @@ func TestAlterConfigsKeepsTheAccessConfigsThatItOmits(t *testing.T) {
 			for name, value := range set {
 				a.edits = append(a.edits, config.Op{Kind: config.OpSet, Name: name, Value: &value})
 			}
-			rc := &RequestContext{Subject: access.Subject{Who: access.NewCaller("User:root", "127.0.0.1"), Policy: b.guard.Policy()}}
+			rc := &request.Context{Subject: access.Subject{Who: access.NewCaller("User:root", "127.0.0.1"), Policy: b.guard.Policy()}}
 			if err := b.alterConfigs(t.Context(), rc, []alteration{a}, false)[0]; err != nil {
 				t.Fatal(err)
 			}
@@ -186,7 +187,7 @@ func TestAlterConfigsThatNamesAnAccessConfigRemovesOmittedGrants(t *testing.T) {
 			for name, value := range set {
 				a.edits = append(a.edits, config.Op{Kind: config.OpSet, Name: name, Value: &value})
 			}
-			rc := &RequestContext{Subject: access.Subject{Who: access.NewCaller("User:root", "127.0.0.1"), Policy: b.guard.Policy()}}
+			rc := &request.Context{Subject: access.Subject{Who: access.NewCaller("User:root", "127.0.0.1"), Policy: b.guard.Policy()}}
 			if err := b.alterConfigs(t.Context(), rc, []alteration{a}, false)[0]; err != nil {
 				t.Fatal(err)
 			}
@@ -205,11 +206,11 @@ func TestAlterConfigsThatNamesAnAccessConfigRemovesOmittedGrants(t *testing.T) {
 func TestAlterConfigsRemovesAConfigThatItsNodeHasNotHeardOf(t *testing.T) {
 	c := newAdminCluster()
 	b := c.broker(t)
-	b.cfg.Cluster = lateNode{c, c.Image()}
+	b.env.Cluster = lateNode{c, c.Image()}
 	latest := map[string]string{"log.retention.ms": "60000"}
 	c.edit(func(img *metadata.Image) { img.BrokerConfigs = map[int32]map[string]string{-1: latest} })
 	a := alteration{kind: kmsg.ConfigResourceTypeBroker, replace: true}
-	if err := b.alterConfigs(t.Context(), &RequestContext{}, []alteration{a}, false)[0]; err != nil {
+	if err := b.alterConfigs(t.Context(), &request.Context{}, []alteration{a}, false)[0]; err != nil {
 		t.Fatal(err)
 	}
 	asked := c.alters[0][0]

@@ -16,6 +16,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
@@ -60,7 +61,7 @@ func TestToolsTakeTheClusterForARecentKafka(t *testing.T) {
 	// The guess is "v4.4" only with all APIs of that release. No served API holds it back.
 	for _, k := range resp.ApiKeys {
 		if want, _ := kversion.V4_4_0().LookupMaxKeyVersion(k.ApiKey); k.MaxVersion != want {
-			t.Errorf("%s ends at version %d, and in Kafka 4.4 at %d", apiName(k.ApiKey), k.MaxVersion, want)
+			t.Errorf("%s ends at version %d, and in Kafka 4.4 at %d", request.APIName(k.ApiKey), k.MaxVersion, want)
 		}
 	}
 	if !slices.ContainsFunc(resp.FinalizedFeatures, func(f kmsg.ApiVersionsResponseFinalizedFeature) bool { return f.Name == "metadata.version" }) {
@@ -384,7 +385,7 @@ func TestStringsAreAsLongAsKafkas(t *testing.T) {
 
 // The message of an error is a string too, and may contain text of the client.
 func TestMessagesOfErrorsAreBounded(t *testing.T) {
-	m := messageOf(errors.New(strings.Repeat("é", wire.MaxString)))
+	m := request.MessageOf(errors.New(strings.Repeat("é", wire.MaxString)))
 	if len(*m) > wire.MaxString || !utf8.ValidString(*m) {
 		t.Errorf("%d bytes", len(*m))
 	}

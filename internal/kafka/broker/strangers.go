@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -34,7 +35,7 @@ func (b *Broker) checkStrangers(ctx context.Context, img *metadata.Image, a alte
 	if len(open) == 0 {
 		return err
 	}
-	return coded(kerr.InvalidRequest, fmt.Sprintf("ACLs would protect nothing: any program that reaches the port for other nodes (--raft-addr) of node %s can join the cluster without a certificate, and read everything. "+
+	return request.Coded(kerr.InvalidRequest, fmt.Sprintf("ACLs would protect nothing: any program that reaches the port for other nodes (--raft-addr) of node %s can join the cluster without a certificate, and read everything. "+
 		"Start every node with --certs-dir (chronik cert node makes certificates), and without --peer-tls=optional. Then try again.", strings.Join(open, ", ")))
 }
 
@@ -53,13 +54,13 @@ func (b *Broker) openNodes(ctx context.Context, img *metadata.Image) (open []str
 // configOfNodes returns the values that a broker config has been given on each live node, whether
 // they are in force or not. It returns an error as well if a live node does not answer in time.
 func (b *Broker) configOfNodes(ctx context.Context, img *metadata.Image, name string) (all map[int32][]string, silent error) {
-	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, configsVisible)
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, configsVisible)
 	defer cancel()
 	var mu sync.Mutex
 	all = map[int32][]string{}
 	var asks []func()
 	for _, id := range slices.Sorted(maps.Keys(img.Nodes)) {
-		if id == b.cfg.Cluster.NodeID() || !b.cfg.Cluster.Live(id) {
+		if id == b.env.Cluster.NodeID() || !b.env.Cluster.Live(id) {
 			continue
 		}
 		asks = append(asks, func() {
@@ -67,17 +68,17 @@ func (b *Broker) configOfNodes(ctx context.Context, img *metadata.Image, name st
 			mu.Lock()
 			defer mu.Unlock()
 			all[id] = values
-			if err != nil && b.cfg.Cluster.Live(id) {
-				b.log.Warn("can't read a config of another node, which a decision about permissions needs", "node", id, "config", name, "error", err)
-				silent = coded(kerr.RequestTimedOut, fmt.Sprintf("Node %d has not told its config %s, on which this change depends. Try again.", id, name))
+			if err != nil && b.env.Cluster.Live(id) {
+				b.env.Logger.Warn("can't read a config of another node, which a decision about permissions needs", "node", id, "config", name, "error", err)
+				silent = request.Coded(kerr.RequestTimedOut, fmt.Sprintf("Node %d has not told its config %s, on which this change depends. Try again.", id, name))
 			}
 		})
 	}
-	inParallel(b.cfg.Clock, asks, parallelLookups)
+	request.InParallel(b.env.Clock, asks, request.ParallelLookups)
 	l := b.configLayers(img)
 	for _, layer := range []map[string]string{l.Broker, l.Cluster, l.Static} {
 		if v, ok := layer[name]; ok {
-			all[b.cfg.Cluster.NodeID()] = append(all[b.cfg.Cluster.NodeID()], v)
+			all[b.env.Cluster.NodeID()] = append(all[b.env.Cluster.NodeID()], v)
 		}
 	}
 	return all, silent
@@ -88,15 +89,15 @@ func (b *Broker) configOfNode(ctx context.Context, node int32, name string) (val
 	req.SetVersion(4)
 	req.IncludeSynonyms = true
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(node)), ConfigNames: []string{name}}}
-	answer, err := b.askPeer(ctx, access.OwnPermit, node, req)
+	answer, err := b.env.AskPeer(ctx, access.OwnPermit, node, req)
 	// A node that has just started may be live before this node has connected to it.
-	for errors.Is(err, transport.ErrPeerDown) && b.cfg.Cluster.Live(node) && ctx.Err() == nil {
-		next, stop := clock.After(b.cfg.Clock, reachPause)
-		clock.Select(b.cfg.Clock, next, ctx.Done())
+	for errors.Is(err, transport.ErrPeerDown) && b.env.Cluster.Live(node) && ctx.Err() == nil {
+		next, stop := clock.After(b.env.Clock, request.ReachPause)
+		clock.Select(b.env.Clock, next, ctx.Done())
 		stop()
-		answer, err = b.askPeer(ctx, access.OwnPermit, node, req)
+		answer, err = b.env.AskPeer(ctx, access.OwnPermit, node, req)
 	}
-	if _, refused := errors.AsType[*transport.RemoteError](err); refused && b.cfg.Forwarder.PeerVersion(node) < transport.ConsoleVersion {
+	if _, refused := errors.AsType[*transport.RemoteError](err); refused && b.env.Forwarder.PeerVersion(node) < transport.ConsoleVersion {
 		return nil, nil // nodes of an earlier release answer such a request only to clients
 	}
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
@@ -120,7 +121,7 @@ func TestStrangersLearnNothingWhereverTheyAsk(t *testing.T) {
 				}
 				for _, id := range []uuid.UUID{uuid.Nil, guess} {
 					if there, not := answer("secret", id), answer("absent", id); there != not {
-						t.Errorf("%s v%d at %s tells whether something exists:\n%q\n%q", apiName(a.key), version, d, there, not)
+						t.Errorf("%s v%d at %s tells whether something exists:\n%q\n%q", request.APIName(a.key), version, d, there, not)
 					}
 				}
 			}

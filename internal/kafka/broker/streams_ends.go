@@ -8,6 +8,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/coord/group/streams"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
@@ -15,14 +16,14 @@ import (
 // whose leaders do not answer in time. A changelog without records counts as 0, because a new copy
 // never gets further than that.
 func changelogEnds(b *Broker, ctx context.Context, tasks []streams.Changelogs) (sums []kmsg.TaskOffset) {
-	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, presentWait)
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, request.PresentWait)
 	defer cancel()
-	rc := &RequestContext{Key: kmsg.ListOffsets.Int16(), Version: 4}
+	rc := &request.Context{Key: kmsg.ListOffsets.Int16(), Version: 4}
 	rc.Mode.OneAddress = true // This node asks the leaders.
 	list := func(topic string, index int32, timestamp int64) (int64, bool) {
 		var out kmsg.ListOffsetsResponseTopicPartition
 		ask := &kmsg.ListOffsetsRequestTopicPartition{Partition: index, CurrentLeaderEpoch: -1, Timestamp: timestamp}
-		ok := ctx.Err() == nil && b.listOffset(ctx, rc, access.OwnPermit, b.cfg.Cluster.Image(), &kmsg.ListOffsetsRequestTopic{Topic: topic}, ask, 0, &out) == nil
+		ok := ctx.Err() == nil && b.listOffset(ctx, rc, access.OwnPermit, b.env.Cluster.Image(), &kmsg.ListOffsetsRequestTopic{Topic: topic}, ask, 0, &out) == nil
 		return out.Offset, ok && out.ErrorCode == 0
 	}
 	for _, t := range tasks {

@@ -30,7 +30,7 @@ func TestInternalTopicsCountAgainstTheQuotaThroughEveryNode(t *testing.T) {
 		if err := resp.ReadFrom(body[1:]); err != nil || resp.ErrorCode != 0 {
 			t.Fatal(err, resp)
 		}
-		if d.node.b.cfg.Cluster.Image().Topics.At(name) != nil {
+		if d.node.b.env.Cluster.Image().Topics.At(name) != nil {
 			created++
 		}
 	}

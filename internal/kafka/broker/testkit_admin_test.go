@@ -18,6 +18,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/cluster/metadata/metadatatest"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
@@ -170,7 +171,7 @@ func (c *adminCluster) Await(ctx context.Context, cond func() bool) error {
 	return nil
 }
 
-func (c *adminCluster) Replica(raftGroup uint64) (Partition, bool) {
+func (c *adminCluster) Replica(raftGroup uint64) (request.Partition, bool) {
 	for _, t := range c.Image().Topics.All() {
 		for _, p := range t.Partitions {
 			if p.Group == raftGroup {
@@ -183,7 +184,7 @@ func (c *adminCluster) Replica(raftGroup uint64) (Partition, bool) {
 }
 
 // NewPoll is needed by Fetch only, which these tests do not use.
-func (c *adminCluster) NewPoll() Poll { return nil }
+func (c *adminCluster) NewPoll() request.Poll { return nil }
 
 func (c *adminCluster) PeerVersion(int32) uint32 { return 0 }
 
@@ -308,7 +309,7 @@ func (c *adminCluster) AllocateProducerIDs(context.Context, int64) (int64, error
 
 // adminPartition is a partition of which only DeleteRecords and the producers are used.
 type adminPartition struct {
-	Partition
+	request.Partition
 	leader bool
 	hang   bool
 	now    bool // answer before DeleteRecords returns
@@ -336,7 +337,7 @@ func (p *adminPartition) DeleteRecords(offset int64, done func(int64, error)) {
 }
 
 // callAdmin encodes and decodes a request in a version, and does the same with the response.
-func callAdmin[R kmsg.Response](t *testing.T, b *Broker, version int16, req kmsg.Request, mode ...ListenerConfig) R {
+func callAdmin[R kmsg.Response](t *testing.T, b *Broker, version int16, req kmsg.Request, mode ...request.ListenerConfig) R {
 	t.Helper()
 	a := lookupAPI(req.Key(), version)
 	if a == nil {
@@ -348,7 +349,7 @@ func callAdmin[R kmsg.Response](t *testing.T, b *Broker, version int16, req kmsg
 	if err := in.ReadFrom(req.AppendTo(nil)); err != nil {
 		t.Fatalf("request key %d v%d: %v", req.Key(), version, err)
 	}
-	rc := &RequestContext{Key: req.Key(), Version: version}
+	rc := &request.Context{Key: req.Key(), Version: version}
 	if len(mode) > 0 {
 		rc.Mode = mode[0]
 	}

@@ -28,11 +28,11 @@ type partData struct {
 	fail           func(n int) error // called with the number of the batch
 	produces       int
 	polls          map[*fakePoll]int64
-	sink           bool      // acknowledge and keep nothing
-	stuck          bool      // transactions do not end here
-	unreadable     error     // the answer to a fetch
-	diverging      *EpochEnd // the answer to a fetch with a last fetched epoch
-	file           vfs.File  // if it is not nil, large records are answered as a part of it
+	sink           bool                // acknowledge and keep nothing
+	stuck          bool                // transactions do not end here
+	unreadable     error               // the answer to a fetch
+	diverging      *partition.EpochEnd // the answer to a fetch with a last fetched epoch
+	file           vfs.File            // if it is not nil, large records are answered as a part of it
 
 	// intercept takes a batch instead of the log if it returns true. It calls reject then, at any
 	// time.
@@ -58,9 +58,11 @@ type fakePart struct {
 	d *partData
 }
 
-func (p *fakePart) leads() bool                                            { node, _ := p.n.Leader(p.d.group); return node == p.n.id }
-func (p *fakePart) ProduceIn(_ uint64, b []byte, done func(ProduceResult)) { p.Produce(b, done) }
-func (p *fakePart) ProduceTransactional(_ uint64, _ partition.Transaction, b []byte, done func(ProduceResult)) {
+func (p *fakePart) leads() bool { node, _ := p.n.Leader(p.d.group); return node == p.n.id }
+func (p *fakePart) ProduceIn(_ uint64, b []byte, done func(partition.ProduceResult)) {
+	p.Produce(b, done)
+}
+func (p *fakePart) ProduceTransactional(_ uint64, _ partition.Transaction, b []byte, done func(partition.ProduceResult)) {
 	p.Produce(b, done)
 }
 func (p *fakePart) Barrier(done func(error)) { done(nil) }
@@ -71,9 +73,9 @@ func (p *fakePart) EndTransaction(_ uint64, _ partition.Ending, done func(int64,
 	}
 }
 func (p *fakePart) Readable(bool) int64 { return p.HighWatermark() }
-func (p *fakePart) Produce(b []byte, done func(ProduceResult)) {
+func (p *fakePart) Produce(b []byte, done func(partition.ProduceResult)) {
 	d := p.d
-	res := ProduceResult{BaseOffset: -1, AppendTime: -1, LogStart: 0}
+	res := partition.ProduceResult{BaseOffset: -1, AppendTime: -1, LogStart: 0}
 	if !p.leads() {
 		res.Err = &multiraft.NotLeaderError{Group: d.group, LeaderNode: -1}
 		done(res)
@@ -155,8 +157,8 @@ func (p *fakePart) hwNow() int64 {
 	}
 	return p.d.hw
 }
-func (p *fakePart) Fetch(req FetchRequest) (FetchResult, error) {
-	res := FetchResult{HighWatermark: -1, LastStable: -1, LogStart: -1}
+func (p *fakePart) Fetch(req partition.FetchRequest) (partition.FetchResult, error) {
+	res := partition.FetchResult{HighWatermark: -1, LastStable: -1, LogStart: -1}
 	if err := p.check(req.CurrentLeaderEpoch, req.Follower); err != nil {
 		return res, err
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata/metadatatest"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/server"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
@@ -102,7 +103,7 @@ func newDryFleet(t testing.TB, n int, edit ...func(id int32, c *Config)) *fleet 
 		cfg := Config{
 			Partitions: node, Controller: node, Cluster: node, Forwarder: node, Registerer: node.reg,
 			Logger: slog.New(slog.DiscardHandler), AutoCreateTopics: true, AutoCreateWait: 300 * time.Millisecond,
-			Listeners: map[string]ListenerConfig{"one": {OneAddress: true, Host: "lb.example", Port: 9999}},
+			Listeners: map[string]request.ListenerConfig{"one": {OneAddress: true, Host: "lb.example", Port: 9999}},
 		}
 		for _, e := range edit {
 			e(id, &cfg)
@@ -392,7 +393,7 @@ func (n *fleetNode) Forward(node int32, method uint16, body []byte, done func([]
 
 // ... and Partitions.
 
-func (n *fleetNode) Replica(raftGroup uint64) (Partition, bool) {
+func (n *fleetNode) Replica(raftGroup uint64) (request.Partition, bool) {
 	ref := n.Image().Groups.At(raftGroup)
 	if ref.Topic == nil {
 		return nil, false
@@ -407,14 +408,14 @@ func (n *fleetNode) Replica(raftGroup uint64) (Partition, bool) {
 	}
 	return &fakePart{n, p}, true
 }
-func (n *fleetNode) NewPoll() Poll { return &fakePoll{c: make(chan struct{}, 1)} }
+func (n *fleetNode) NewPoll() request.Poll { return &fakePoll{c: make(chan struct{}, 1)} }
 
 type fakePoll struct {
 	c  chan struct{}
 	on []*partData
 }
 
-func (fp *fakePoll) Wait(p Partition, offset int64, _ bool) {
+func (fp *fakePoll) Wait(p request.Partition, offset int64, _ bool) {
 	d := p.(*fakePart).d
 	d.mu.Lock()
 	defer d.mu.Unlock()

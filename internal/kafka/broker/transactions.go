@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -18,6 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
@@ -31,8 +33,10 @@ import (
 
 // transactionCalls are the calls of this node to others about transactions.
 type transactionCalls struct {
-	background                     // its mu guards ends too
-	ends       map[int32]*endQueue // by node
+	*request.Background
+
+	mu   sync.Mutex
+	ends map[int32]*endQueue // by node
 }
 
 // endQueue has the markers for one node that are not sent yet. Those that come while calls are
@@ -51,9 +55,7 @@ type ending struct {
 const maxEndCalls = 8
 
 func newTransactionCalls(clk clock.Clock) *transactionCalls {
-	t := &transactionCalls{ends: map[int32]*endQueue{}}
-	t.init(clk)
-	return t
+	return &transactionCalls{Background: request.NewBackground(clk), ends: map[int32]*endQueue{}}
 }
 
 // transactionPartition returns the partition of __transaction_state that has a transactional id,
@@ -73,55 +75,51 @@ const (
 	joinPause   = 50 * time.Millisecond
 )
 
-// callTimeout bounds one call between a coordinator and the leader of a partition. The node that
-// was called may hang, and another one have taken over. Calls are harmless if they come twice.
-const callTimeout = 3 * time.Second
-
 // JoinTransaction implements partition.ManagerConfig.Join. An error without a cause in the
 // transaction itself matches multiraft.ErrOverloaded: the batch is certainly not in the log, and
 // its client sends it again.
 func (b *Broker) JoinTransaction(req partition.JoinRequest, done func(number int64, err error)) {
-	if !b.txnCalls.start(func() { done(b.joinTransaction(req)) }) {
+	if !b.txnCalls.Start(func() { done(b.joinTransaction(req)) }) {
 		done(0, multiraft.ErrStopped)
 	}
 }
 
 func (b *Broker) joinTransaction(req partition.JoinRequest) (int64, error) {
-	ctx, cancel := clock.WithTimeout(b.txnCalls.ctx, b.cfg.Clock, joinTimeout)
+	ctx, cancel := clock.WithTimeout(b.txnCalls.Context(), b.env.Clock, joinTimeout)
 	defer cancel()
 	for {
 		number, err := b.joinOnce(ctx, &req)
 		if err == nil {
 			return number, nil
 		}
-		switch k := errorOf(err); k {
+		switch k := request.ErrorOf(err); k {
 		case kerr.NotCoordinator, kerr.CoordinatorNotAvailable, kerr.CoordinatorLoadInProgress, kerr.ConcurrentTransactions, kerr.RequestTimedOut:
 		case kerr.ProducerFenced:
 			return 0, fmt.Errorf("%w: %v", partition.ErrInvalidProducerEpoch, err)
 		default:
 			return 0, err
 		}
-		if clock.Sleep(ctx, b.cfg.Clock, joinPause) != nil {
+		if clock.Sleep(ctx, b.env.Clock, joinPause) != nil {
 			return 0, fmt.Errorf("%w: the coordinator of transactional id %.100q does not answer: %v", multiraft.ErrOverloaded, req.ID, err)
 		}
 	}
 }
 
 func (b *Broker) joinOnce(ctx context.Context, req *partition.JoinRequest) (int64, error) {
-	p := b.transactionPartition(b.cfg.Cluster.Image(), req.ID)
+	p := b.transactionPartition(b.env.Cluster.Image(), req.ID)
 	if p == nil {
 		return 0, txn.ErrNotCoordinator
 	}
-	node, _ := b.cfg.Cluster.Leader(p.Group)
+	node, _ := b.env.Cluster.Leader(p.Group)
 	switch {
 	case node < 0:
 		return 0, txn.ErrNotCoordinator
-	case node == b.cfg.Cluster.NodeID():
+	case node == b.env.Cluster.NodeID():
 		return b.joinHere(ctx, req)
 	}
-	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, callTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, request.CallTimeout)
 	defer cancel()
-	number, code, err := proxy.AskJoin(ctx, b.cfg.Forwarder, node, req)
+	number, code, err := proxy.AskJoin(ctx, b.env.Forwarder, node, req)
 	if err != nil {
 		return 0, fmt.Errorf("%w: %v", txn.ErrNotCoordinator, err)
 	}
@@ -132,7 +130,7 @@ func (b *Broker) joinOnce(ctx context.Context, req *partition.JoinRequest) (int6
 }
 
 func (b *Broker) joinHere(ctx context.Context, req *partition.JoinRequest) (int64, error) {
-	return wait(b, ctx, joinTimeout, func(done func(int64, error)) {
+	return request.Wait(b.env, ctx, joinTimeout, func(done func(int64, error)) {
 		b.cfg.Transactions.Join(txn.JoinRequest{
 			ID: req.ID, ProducerID: req.ProducerID, Epoch: req.Epoch, Verify: !req.Add,
 			Partitions: []txn.Partition{{Topic: req.Topic, ID: req.TopicID, Index: req.Partition}},
@@ -147,7 +145,7 @@ func (b *Broker) handleJoin(ctx context.Context, body []byte) ([]byte, error) {
 		return nil, errors.Join(err, errRequest)
 	}
 	number, err := b.joinHere(ctx, &req)
-	return proxy.EncodeJoined(number, codeOf(err)), nil
+	return proxy.EncodeJoined(number, request.CodeOf(err)), nil
 }
 
 // partitionOfTransaction returns a partition to which a transaction has written, nil if the image
@@ -165,19 +163,19 @@ func partitionOfTransaction(img *metadata.Image, p txn.Partition) *metadata.Part
 
 // EndTransaction implements txn.Config.End.
 func (b *Broker) EndTransaction(p txn.Partition, e partition.Ending, done func(error)) {
-	at := partitionOfTransaction(b.cfg.Cluster.Image(), p)
+	at := partitionOfTransaction(b.env.Cluster.Image(), p)
 	if at == nil {
-		if !b.txnCalls.start(func() { done(b.confirmDeleted(p)) }) {
+		if !b.txnCalls.Start(func() { done(b.confirmDeleted(p)) }) {
 			done(multiraft.ErrStopped)
 		}
 		return
 	}
 	raftGroup := at.Group
-	node, _ := b.cfg.Cluster.Leader(raftGroup)
+	node, _ := b.env.Cluster.Leader(raftGroup)
 	switch {
 	case node < 0:
 		done(fmt.Errorf("%w: %s-%d has no leader at the moment", txn.ErrNotAvailable, p.Topic, p.Index))
-	case node == b.cfg.Cluster.NodeID():
+	case node == b.env.Cluster.NodeID():
 		b.endHere(raftGroup, e, done)
 	default:
 		b.sendEnding(node, ending{proxy.Ending{RaftGroup: raftGroup, Ending: e}, done})
@@ -187,9 +185,9 @@ func (b *Broker) EndTransaction(p txn.Partition, e partition.Ending, done func(e
 // confirmDeleted returns nil if the cluster's current metadata has no such partition. This node's
 // image may be old.
 func (b *Broker) confirmDeleted(p txn.Partition) error {
-	ctx, cancel := clock.WithTimeout(b.txnCalls.ctx, b.cfg.Clock, b.cfg.RequestTimeout)
+	ctx, cancel := clock.WithTimeout(b.txnCalls.Context(), b.env.Clock, b.env.RequestTimeout)
 	defer cancel()
-	img, err := b.cfg.Controller.Read(ctx)
+	img, err := b.env.Controller.Read(ctx)
 	if err != nil {
 		return err
 	}
@@ -204,7 +202,7 @@ func (b *Broker) confirmDeleted(p txn.Partition) error {
 // administrator ends a transaction that has already ended, endHere succeeds once a quorum has
 // confirmed that no transaction is open. With e.Before it reports partition.ErrTransaction instead.
 func (b *Broker) endHere(raftGroup uint64, e partition.Ending, done func(error)) {
-	ref, ok := b.cfg.Cluster.Image().Groups.Get(raftGroup)
+	ref, ok := b.env.Cluster.Image().Groups.Get(raftGroup)
 	if !ok || ref.Topic == nil {
 		done(partition.ErrUnknownPartition)
 		return
@@ -218,7 +216,7 @@ func (b *Broker) endHere(raftGroup uint64, e partition.Ending, done func(error))
 		})
 		return
 	}
-	p, ok := b.cfg.Partitions.Replica(raftGroup)
+	p, ok := b.env.Partitions.Replica(raftGroup)
 	if !ok {
 		done(partition.ErrUnknownPartition)
 		return
@@ -234,24 +232,32 @@ func (b *Broker) endHere(raftGroup uint64, e partition.Ending, done func(error))
 
 // sendEnding sends a marker to another node, with others that wait for the same node.
 func (b *Broker) sendEnding(node int32, e ending) {
+	if !b.queueEnding(node, e) {
+		e.done(multiraft.ErrStopped)
+	}
+}
+
+// queueEnding returns false if the broker is closed.
+func (b *Broker) queueEnding(node int32, e ending) bool {
 	t := b.txnCalls
 	t.mu.Lock()
-	if t.closed {
-		t.mu.Unlock()
-		e.done(multiraft.ErrStopped)
-		return
+	defer t.mu.Unlock()
+	if t.Closed() {
+		return false
 	}
 	q := t.ends[node]
 	if q == nil {
 		q = &endQueue{}
 		t.ends[node] = q
 	}
-	q.waiting = append(q.waiting, e)
 	if q.calls < maxEndCalls {
+		if !t.Start(func() { b.sendEndings(node, q) }) {
+			return false
+		}
 		q.calls++
-		t.tasks.Go(func() { b.sendEndings(node, q) })
 	}
-	t.mu.Unlock()
+	q.waiting = append(q.waiting, e)
+	return true
 }
 
 func (b *Broker) sendEndings(node int32, q *endQueue) {
@@ -271,8 +277,8 @@ func (b *Broker) sendEndings(node int32, q *endQueue) {
 		for i := range all {
 			ask[i] = all[i].Ending
 		}
-		ctx, cancel := clock.WithTimeout(t.ctx, b.cfg.Clock, callTimeout)
-		codes, err := proxy.AskEnd(ctx, b.cfg.Forwarder, node, ask)
+		ctx, cancel := clock.WithTimeout(t.Context(), b.env.Clock, request.CallTimeout)
+		codes, err := proxy.AskEnd(ctx, b.env.Forwarder, node, ask)
 		cancel()
 		for i := range all {
 			e := err
@@ -290,18 +296,18 @@ func (b *Broker) handleEnd(ctx context.Context, body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	outcomes := make([]future[struct{}], len(all))
+	outcomes := make([]request.Future[struct{}], len(all))
 	for i := range all {
-		b.endHere(all[i].RaftGroup, all[i].Ending, func(err error) { outcomes[i].set(struct{}{}, err) })
+		b.endHere(all[i].RaftGroup, all[i].Ending, func(err error) { outcomes[i].Set(struct{}{}, err) })
 	}
 	// Those that can't be told in time are sent again, and must not keep the others from being
 	// told.
-	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, callTimeout*2/3)
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, request.CallTimeout*2/3)
 	defer cancel()
 	codes := make([]int16, len(all))
 	for i := range outcomes {
-		_, err := outcomes[i].await(b, ctx, callTimeout)
-		codes[i] = codeOf(err)
+		_, err := outcomes[i].Await(b.env, ctx, request.CallTimeout)
+		codes[i] = request.CodeOf(err)
 	}
 	return proxy.EncodeEnded(codes), nil
 }
@@ -309,42 +315,19 @@ func (b *Broker) handleEnd(ctx context.Context, body []byte) ([]byte, error) {
 // fromTransactionCoordinator forwards a request about a transactional id to the coordinator if that
 // is necessary, and returns the answer. If answer is nil, this node must answer: with err if that
 // is set, otherwise from its own coordinator.
-func (b *Broker) fromTransactionCoordinator(ctx context.Context, rc *RequestContext, may access.Permit, id string, req kmsg.Request) (answer kmsg.Response, err error) {
+func (b *Broker) fromTransactionCoordinator(ctx context.Context, rc *request.Context, may access.Permit, id string, req kmsg.Request) (answer kmsg.Response, err error) {
 	if b.cfg.Transactions == nil {
 		return nil, txn.ErrNotAvailable
 	}
-	return b.fromLeader(ctx, rc, may, b.transactionPartition(b.cfg.Cluster.Image(), id), b.cfg.RequestTimeout, req)
+	return b.fromLeader(ctx, rc, may, b.transactionPartition(b.env.Cluster.Image(), id), b.env.RequestTimeout, req)
 }
 
 // errStopping ends a connection without an answer, and without a line in the log.
 var errStopping = fmt.Errorf("this node stops, and the client finds another one at the same address: %w", net.ErrClosed)
 
-// versionsOfJava26 has the highest versions that Java's producer 2.6 sends, by API key: of
-// FindCoordinator, and of the requests of transactions.
-var versionsOfJava26 = map[int16]int16{10: 3, 22: 3, 24: 1, 25: 1, 26: 1, 28: 3}
-
-// leaveUnanswered closes a producer's connection without an answer, in one-address mode, if this
-// node is stopping and the answer would make the producer look for the coordinator. The connection
-// would end right after that answer. Java producers before 2.7 that see only one broker do not
-// notice this, and wait for ever (KAFKA-10520). Without an answer they connect again. Later
-// versions are answered, because franz-go gives up if a connection's first request gets no answer.
-func (b *Broker) leaveUnanswered(rc *RequestContext, err error) {
-	if last, ok := versionsOfJava26[rc.Key]; !ok || rc.Version > last {
-		return
-	}
-	if k := errorOf(err); !rc.Mode.OneAddress || k != kerr.NotCoordinator && k != kerr.CoordinatorNotAvailable {
-		return
-	}
-	select {
-	case <-b.draining.ch:
-		rc.unanswered = true
-	default:
-	}
-}
-
 // fencedSince returns the error for a fenced producer: PRODUCER_FENCED from a version on, which
 // older clients do not know.
-func fencedSince(rc *RequestContext, version int16, err error) error {
+func fencedSince(rc *request.Context, version int16, err error) error {
 	if errors.Is(err, txn.ErrFenced) && rc.Version < version {
 		return kerr.InvalidProducerEpoch
 	}

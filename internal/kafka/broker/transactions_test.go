@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
@@ -35,7 +36,7 @@ func TestAMarkerDoesNotWaitForANodeThatHangs(t *testing.T) {
 	ended := make(chan error, 1)
 	f.nodes[1].b.EndTransaction(txn.Partition{Topic: "t"}, partition.Ending{}, func(err error) { ended <- err })
 	<-called
-	clk.Advance(callTimeout)
+	clk.Advance(request.CallTimeout)
 	if err := <-ended; err == nil {
 		t.Error("the marker is taken for written")
 	}
@@ -56,7 +57,7 @@ func TestAPartitionThatCantWriteHoldsUpNoOther(t *testing.T) {
 		answer <- codes
 	}()
 	until(t, "the node waits", func() bool { _, waits := clk.NextDeadline(); return waits })
-	clk.Advance(callTimeout * 2 / 3)
+	clk.Advance(request.CallTimeout * 2 / 3)
 	if codes := <-answer; !slices.Equal(codes, []int16{kerr.CoordinatorNotAvailable.Code, 0}) {
 		t.Errorf("codes %v", codes)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // These tests are about what allow.everyone.if.no.acl.found=true leaves closed.
@@ -53,7 +54,7 @@ func TestNobodyChangesTheClusterForLackOfARule(t *testing.T) {
 		t.Helper()
 		resp := ask[kmsg.Response](c, version, req)
 		if !slices.Contains(refusedWith(reflect.ValueOf(resp)), kerr.ClusterAuthorizationFailed.Code) {
-			t.Errorf("%s is answered with %+v", apiName(req.Key()), resp)
+			t.Errorf("%s is answered with %+v", request.APIName(req.Key()), resp)
 		}
 	}
 	for a := range served() {

@@ -22,7 +22,7 @@ func TestATopicThatIsNotKnownHereIsNotForwardedUndecided(t *testing.T) {
 	})
 	f.allow("ANONYMOUS", auth.Read, auth.Group, "g")
 	f.set(config.AuthorizerMode, config.AuthorizerEnforce)
-	f.nodes[2].b.cfg.Cluster = behind{f.nodes[2], f.nodes[2].Image()}
+	f.nodes[2].b.env.Cluster = behind{f.nodes[2], f.nodes[2].Image()}
 	secret := f.topic("secret", 2)
 	c := f.nodes[2].dial(t, "one")
 

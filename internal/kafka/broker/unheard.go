@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // In one-address mode this node may lack a partition that the client knows, and fail to get the
@@ -21,30 +22,30 @@ const maxUnheard = 1024
 // unheard has the partitions for which a connection's batches were refused by metadata that may
 // have been out of date.
 type unheard struct {
-	parts   map[partKey]bool
+	parts   map[request.PartKey]bool
 	closing bool // no further batch is taken
 }
 
 // mayOvertake says whether a batch of the request might overtake one that was refused for an
 // unknown partition. outdated says that the request's metadata may lack a partition that exists.
 func (c *produceCall) mayOvertake(outdated bool) bool {
-	u := &c.rc.conn.unheard
+	u := &c.conn.unheard
 	if !outdated && u.parts == nil {
 		return false
 	}
 	for i := range c.req.Topics {
 		rt := &c.req.Topics[i]
-		t, _ := findTopic(c.img, c.rc.Version >= 13, rt.Topic, rt.TopicID)
+		t, _ := request.FindTopic(c.img, c.rc.Version >= 13, rt.Topic, rt.TopicID)
 		for j := range rt.Partitions {
-			k := partKey{rt.Topic, rt.TopicID, rt.Partitions[j].Partition}
+			k := request.PartKey{Topic: rt.Topic, ID: rt.TopicID, Index: rt.Partitions[j].Partition}
 			switch {
-			case t != nil && int(k.index) < len(t.Partitions):
+			case t != nil && int(k.Index) < len(t.Partitions):
 				u.closing = u.closing || u.parts[k]
-			case !outdated, u.parts[k], len(k.topic) > capacity.MaxKeptName:
+			case !outdated, u.parts[k], len(k.Topic) > capacity.MaxKeptName:
 			case len(u.parts) >= maxUnheard:
 				u.closing = true
 			case u.parts == nil:
-				u.parts = map[partKey]bool{k: true}
+				u.parts = map[request.PartKey]bool{k: true}
 			default:
 				u.parts[k] = true
 			}

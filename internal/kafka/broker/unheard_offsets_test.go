@@ -18,7 +18,7 @@ func TestOffsetsOfATopicThatTheClientsNodeDidNotKnow(t *testing.T) {
 	f := newGroupFleet(t, 2)
 	front := f.nodes[1]
 	slow := &slowMetadata{fleetNode: front}
-	front.b.cfg.Controller = slow
+	front.b.env.Controller = slow
 	f.topic(group.Topic, 1, 2)
 	f.allow("ANONYMOUS", auth.Read, auth.Group, "g")
 	f.allow("ANONYMOUS", auth.Read, auth.Topic, "t")
@@ -59,7 +59,7 @@ func TestOffsetsOfATopicThatTheClientsNodeDidNotKnow(t *testing.T) {
 func TestOffsetsOfATopicThatTheCoordinatorDoesNotKnow(t *testing.T) {
 	f := newGroupFleet(t, 1)
 	n := f.nodes[1]
-	n.b.cfg.Cluster = lagsUntilAwaited{n}
+	n.b.env.Cluster = lagsUntilAwaited{n}
 	f.topic(group.Topic, 1, 1)
 	f.allow("ANONYMOUS", auth.Read, auth.Group, "g")
 	f.allow("ANONYMOUS", auth.Read, auth.Topic, "t")

@@ -1,8 +1,9 @@
-package broker
+package request
 
 import (
 	"context"
 	"errors"
+	"iter"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -34,8 +35,8 @@ func (e *CodedError) Error() string {
 // Unwrap returns the *kerr.Error.
 func (e *CodedError) Unwrap() error { return e.Kafka }
 
-// coded returns a CodedError.
-func coded(k *kerr.Error, message string) error { return &CodedError{Kafka: k, Message: message} }
+// Coded returns a CodedError.
+func Coded(k *kerr.Error, message string) error { return &CodedError{Kafka: k, Message: message} }
 
 // codes maps the errors of the packages below to Kafka's. The first match counts. No other place
 // maps them.
@@ -145,9 +146,9 @@ var codes = []struct {
 	{context.Canceled, kerr.RequestTimedOut},
 }
 
-// errorOf returns the Kafka error for err: the *kerr.Error that it wraps, or else the one in codes,
+// ErrorOf returns the Kafka error for err: the *kerr.Error that it wraps, or else the one in codes,
 // or else UNKNOWN_SERVER_ERROR. It returns nil for nil.
-func errorOf(err error) *kerr.Error {
+func ErrorOf(err error) *kerr.Error {
 	if err == nil {
 		return nil
 	}
@@ -163,9 +164,9 @@ func errorOf(err error) *kerr.Error {
 	return kerr.UnknownServerError
 }
 
-// codeOf returns the code of errorOf, 0 for nil.
-func codeOf(err error) int16 {
-	if k := errorOf(err); k != nil {
+// CodeOf returns the code of ErrorOf, 0 for nil.
+func CodeOf(err error) int16 {
+	if k := ErrorOf(err); k != nil {
 		return k.Code
 	}
 	return 0
@@ -174,8 +175,8 @@ func codeOf(err error) int16 {
 // maxMessage bounds the message of an error, which may contain text that a client has sent.
 const maxMessage = 4 << 10
 
-// messageOf returns the message for people that goes with codeOf, nil for nil.
-func messageOf(err error) *string {
+// MessageOf returns the message for people that goes with CodeOf, nil for nil.
+func MessageOf(err error) *string {
 	if err == nil {
 		return nil
 	}
@@ -184,4 +185,26 @@ func messageOf(err error) *string {
 		s = strings.ToValidUTF8(s[:maxMessage], "") + "..."
 	}
 	return &s
+}
+
+// MappedErrors lists the errors of the packages below, each with the Kafka error that ErrorOf returns.
+func MappedErrors() iter.Seq2[error, *kerr.Error] {
+	return func(yield func(error, *kerr.Error) bool) {
+		for _, c := range codes {
+			if !yield(c.err, c.code) {
+				return
+			}
+		}
+	}
+}
+
+// ErrShortResult is the error of an item for which the Controller has returned no result.
+var ErrShortResult = errors.New("the controller did not answer for every item of the request")
+
+// ResultAt returns the result of topic i, or its error.
+func ResultAt(results []controller.TopicResult, i int) (controller.TopicResult, error) {
+	if i >= len(results) {
+		return controller.TopicResult{}, ErrShortResult
+	}
+	return results[i], results[i].Err
 }

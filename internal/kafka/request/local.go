@@ -1,4 +1,4 @@
-package broker
+package request
 
 import "github.com/chronik-go/chronik/internal/partition"
 

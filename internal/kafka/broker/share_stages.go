@@ -1,0 +1,95 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/kafka/capacity"
+	"github.com/chronik-go/chronik/internal/kafka/payload"
+	"github.com/chronik-go/chronik/internal/kafka/request"
+)
+
+// StartFetch is the first stage of a ShareFetch, which waits for nothing. It returns the second stage.
+// A client's answer is a request.HeldResponse.
+func (s *Shares) StartFetch(rc *request.Context, req *kmsg.ShareFetchRequest) func(context.Context) (kmsg.Response, error) {
+	b := s.b
+	op := newShareRequest(b, rc, req.GroupID, req.MemberID, req.ShareSessionEpoch)
+	op.fetch, op.renews = req, req.IsRenewAck
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			nameSharePart(op, t.TopicID, p.Partition, p.AcknowledgementBatches)
+		}
+	}
+	err := op.begin()
+	return func(ctx context.Context) (kmsg.Response, error) {
+		t := &shareTake{shareRequest: op}
+		switch err {
+		case nil:
+			op.finishAcks(ctx)
+			t.run(ctx)
+		case kerr.ShareSessionLimitReached: // The client would ask again at once.
+			over, stop := clock.After(b.env.Clock, op.maxWait())
+			defer stop()
+			clock.Select(b.env.Clock, over, b.env.Draining, ctx.Done())
+		}
+		resp := &heldResponse{ShareFetchResponse: op.answer(err), memory: b.fetchHeld, held: t.held}
+		if rc.FromPeer {
+			resp.Release() // The broker counts the encoded answer.
+			return resp.ShareFetchResponse, nil
+		}
+		return resp, nil
+	}
+}
+
+// StartAcknowledge is the first stage of a ShareAcknowledge, which waits for nothing. It returns the
+// second stage.
+func (s *Shares) StartAcknowledge(rc *request.Context, req *kmsg.ShareAcknowledgeRequest) func(context.Context) (kmsg.Response, error) {
+	b := s.b
+	op := newShareRequest(b, rc, req.GroupID, req.MemberID, req.ShareSessionEpoch)
+	op.renews = req.IsRenewAck
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			nameSharePart(op, t.TopicID, p.Partition, p.AcknowledgementBatches)
+		}
+	}
+	err := op.begin()
+	return func(ctx context.Context) (kmsg.Response, error) {
+		if err == nil {
+			op.finishAcks(ctx)
+		}
+		all := op.answer(err)
+		resp := &kmsg.ShareAcknowledgeResponse{ErrorCode: all.ErrorCode, ErrorMessage: all.ErrorMessage, AcquisitionLockTimeoutMillis: all.AcquisitionLockTimeoutMillis}
+		for _, t := range all.Topics {
+			out := kmsg.ShareAcknowledgeResponseTopic{TopicID: t.TopicID}
+			for _, p := range t.Partitions {
+				out.Partitions = append(out.Partitions, kmsg.ShareAcknowledgeResponseTopicPartition{
+					Partition: p.Partition, ErrorCode: p.AcknowledgeErrorCode, ErrorMessage: p.AcknowledgeErrorMessage,
+					CurrentLeader: kmsg.ShareAcknowledgeResponseTopicPartitionCurrentLeader(p.CurrentLeader),
+				})
+			}
+			resp.Topics = append(resp.Topics, out)
+		}
+		for _, n := range all.NodeEndpoints {
+			resp.NodeEndpoints = append(resp.NodeEndpoints, kmsg.ShareAcknowledgeResponseNodeEndpoint(n))
+		}
+		return resp, nil
+	}
+}
+
+// heldResponse is a response whose records count against a limit until it has been sent.
+type heldResponse struct {
+	*kmsg.ShareFetchResponse
+	memory *capacity.Limit
+	held   int64 // bytes
+}
+
+// AppendParts implements request.HeldResponse. It copies all records.
+func (r *heldResponse) AppendParts(dst []byte) (encoded []byte, parts []payload.Part) {
+	return r.AppendTo(dst), nil
+}
+
+// Release implements request.HeldResponse.
+func (r *heldResponse) Release() { r.memory.Release(r.held) }

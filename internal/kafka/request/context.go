@@ -1,0 +1,91 @@
+package request
+
+import (
+	"fmt"
+	"net"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/kafka/access"
+)
+
+// Context is a handler's information about a request besides its body.
+type Context struct {
+	Key, Version int16
+	ClientID     *string
+	// Mode is the configuration of the client's listener.
+	Mode   ListenerConfig
+	Remote net.Addr
+	// Received is when the last byte of the request arrived.
+	Received time.Time
+	// Memory is the bytes that the request holds, with its frame.
+	Memory int64
+
+	// FromPeer says that the node Peer asks on behalf of a client. This node must answer without
+	// asking a third one. ForwardedHost is the client's address, if that node has given it.
+	FromPeer      bool
+	Peer          int32
+	ForwardedHost string
+
+	// Subject has the requesting client and its permissions.
+	access.Subject
+	// Session is that of the client's connection to this node. It is nil if another node asks.
+	Session *access.Session
+	// Quota counts the request against the client's quotas.
+	Quota access.Meter
+
+	held       int64 // bytes of answerMemory that the answer holds
+	unanswered bool  // see leaveUnanswered
+}
+
+// Client returns the client's id, which is empty if it has given none.
+func (rc *Context) Client() string {
+	if rc.ClientID == nil {
+		return ""
+	}
+	return *rc.ClientID
+}
+
+// Host returns the client's address as Kafka shows it.
+func (rc *Context) Host() string {
+	if rc.ForwardedHost != "" || rc.Remote == nil {
+		return rc.ForwardedHost
+	}
+	host, _, err := net.SplitHostPort(rc.Remote.String())
+	if err != nil {
+		host = rc.Remote.String()
+	}
+	return "/" + host
+}
+
+// Reserved returns the bytes that are reserved for the answer.
+func (rc *Context) Reserved() int64 { return rc.held }
+
+// Unanswered says that the connection must end without an answer, because this node stops.
+func (rc *Context) Unanswered() bool { return rc.unanswered }
+
+// Abandoned says whether the client has closed the connection. The client may have gone on through
+// another node while this one stood still. Its old request would then undo newer ones. A request's
+// context does not end before the connection's reader finds the end of the stream.
+func (rc *Context) Abandoned() bool {
+	return rc.Session != nil && rc.Session.ClosedByClient()
+}
+
+// Name names a refused request and its client for the log.
+func Name(key, version int16, clientID *string) string {
+	client := ""
+	if clientID != nil {
+		client = ShortName(*clientID)
+	}
+	return fmt.Sprintf("%s (API key %d, version %d) of client %q", APIName(key), key, version, client)
+}
+
+// APIName returns the label of an API that is served.
+func APIName(key int16) string {
+	if n := kmsg.NameForKey(key); n != "" {
+		return n
+	}
+	return strconv.Itoa(int(key))
+}

@@ -1,0 +1,15 @@
+// Package request has what the handlers of Kafka's APIs share: a request's Context, and the Env of
+// the node that answers it. It knows no API's rules. No other package maps errors to Kafka's codes
+// (errors.go).
+//
+// A handler uses it in this order:
+//
+//  1. It finds the topics and partitions that the request names in the node's metadata (lookup.go).
+//  2. Env.Elsewhere says whether another node must answer (one_address.go). Env.AskPeer forwards
+//     the request there, given a permit (peer.go).
+//  3. Otherwise it asks a Partition, a coordinator or the Controller (deps.go), and waits for the
+//     result. Every wait is bounded (wait.go).
+//  4. It reserves the memory of a large answer before it builds it (answers.go). An answer with
+//     records holds their memory itself (HeldResponse).
+//  5. Env.Refusal turns an error into the answer's code and message, and counts it.
+package request

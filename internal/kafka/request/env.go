@@ -1,0 +1,75 @@
+package request
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/capacity"
+	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/wire"
+)
+
+// Config configures an Env. Only Registerer may be nil.
+type Config struct {
+	Partitions Partitions
+	Controller Controller
+	Cluster    Cluster
+	Forwarder  proxy.Forwarder
+	Guard      *access.Guard
+	Clock      clock.Clock
+	Logger     *slog.Logger
+	Registerer prometheus.Registerer
+	// Draining is closed when the server stops. Long polls then answer at once.
+	Draining <-chan struct{}
+	// AnswerShape returns the shape of the answers of an API that nodes ask each other for.
+	AnswerShape func(key int16) *wire.Shape
+
+	// RequestTimeout bounds requests that have no timeout of their own.
+	RequestTimeout time.Duration
+	// AnswerBytes bounds the memory of all large answers without records, and MaxAnswerBytes that of
+	// one.
+	AnswerBytes, MaxAnswerBytes int
+	// LeaderChangeAge is how long after a leader change this node forwards misdirected requests.
+	LeaderChangeAge time.Duration
+}
+
+// Env is what all requests to a node share: the node's view of the cluster, and the limits that hold
+// for all of them together. It is safe for concurrent use.
+type Env struct {
+	Config
+	// LeaderChanges says whether a leader change is recent. While it is, requests are forwarded to
+	// the new leader.
+	LeaderChanges proxy.LeaderChanges
+
+	// These limit the bytes of large answers without records (answers.go): of those to clients, of
+	// those to other nodes, and of those that are built already and wait for memory.
+	Answers, PeerAnswers, Built *capacity.Limit
+	// These limit the forwarded requests that may wait long at other nodes (peer.go): the requests of
+	// consumer groups, mostly joins, and fetches, with one long poll at each node.
+	GroupCalls, Polls CallLimit
+
+	errors     *prometheus.CounterVec
+	complaints complaints
+}
+
+// NewEnv returns an Env, and registers its metrics.
+func NewEnv(cfg Config) (*Env, error) {
+	e := &Env{
+		Config:        cfg,
+		LeaderChanges: proxy.LeaderChanges{Clock: cfg.Clock, Age: cfg.LeaderChangeAge},
+		Answers:       capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes-cfg.AnswerBytes/4)),
+		PeerAnswers:   capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes/4)),
+		Built:         capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes/4)),
+		GroupCalls:    CallLimit{most: MaxGroupCalls},
+		Polls:         CallLimit{most: MaxPolls},
+		errors:        prometheus.NewCounterVec(MetricOpts("errors_total", "Errors answered, by API and Kafka error."), []string{"api", "error"}),
+	}
+	if err := e.Register(e.errors); err != nil {
+		return nil, err
+	}
+	return e, nil
+}

@@ -1,0 +1,60 @@
+package request
+
+import (
+	"sync"
+	"time"
+)
+
+// complaintInterval is how often one kind of refusal is logged at most. Clients repeat refused
+// requests, and choose how often.
+const complaintInterval = 10 * time.Second
+
+// complaints logs refusals that clients may not explain to their users.
+type complaints struct {
+	mu    sync.Mutex
+	kinds map[string]*complaint // by message, of which there are a few
+}
+
+type complaint struct {
+	last time.Time
+	left int // not logged since
+}
+
+// Complain logs a refusal at WARN, unless one of its kind was logged a moment ago.
+func (e *Env) Complain(message string, args ...any) {
+	now := e.Clock.Now()
+	e.complaints.mu.Lock()
+	if e.complaints.kinds == nil {
+		e.complaints.kinds = map[string]*complaint{}
+	}
+	c := e.complaints.kinds[message]
+	if c == nil {
+		c = &complaint{}
+		e.complaints.kinds[message] = c
+	}
+	if !c.last.IsZero() && now.Sub(c.last) < complaintInterval {
+		c.left++
+		e.complaints.mu.Unlock()
+		return
+	}
+	left := c.left
+	c.last, c.left = now, 0
+	e.complaints.mu.Unlock()
+	if left > 0 {
+		args = append(args, "others_since_the_last_line", left)
+	}
+	e.Logger.Warn(message, args...)
+}
+
+// MissingForTransaction logs that a transaction writes to a topic or partition that does not exist.
+// Many clients only tell their users that the transaction has failed.
+func (e *Env) MissingForTransaction(rc *Context, id, topic string, partition int32) {
+	e.Complain("a transaction writes to a partition that does not exist: create the topic, or correct its name in the client", "topic", ShortName(topic), "partition", partition,
+		"id", ShortName(id), "client", ShortName(rc.Client()), "host", rc.Host())
+}
+
+// loggedName bounds the bytes of a client's name in the log.
+const loggedName = 200
+
+// ShortName shortens a name that a client has chosen, for the log or for a message.
+func ShortName(s string) string { return s[:min(len(s), loggedName)] }

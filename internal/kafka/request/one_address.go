@@ -1,0 +1,89 @@
+package request
+
+import (
+	"context"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/coord/group"
+)
+
+// In one-address mode clients reach all nodes at one address: that of a load balancer or a tunnel.
+// Any node may receive any request:
+//
+//  1. Every node names the same broker, at that address, as the leader of every partition and as
+//     every coordinator. So a client uses one connection for all partitions, and its
+//     batches stay in order.
+//  2. The node that has the client's connection checks the client's permissions.
+//  3. Then this node answers the request, or forwards it to the node that a client with several
+//     addresses would have asked (Elsewhere). The other node answers, and does not forward the
+//     request again.
+
+// Elsewhere returns the node to which a request about a Raft group must be forwarded: in
+// one-address mode, its leader. It returns -1 if this node leads the group or, in other modes,
+// tells the client which node does. known is false if the request must be forwarded, and no leader
+// is known.
+func (e *Env) Elsewhere(rc *Context, raftGroup uint64) (node int32, known bool) {
+	if !rc.Mode.OneAddress || rc.FromPeer {
+		return -1, true
+	}
+	switch node, _ = e.Cluster.Leader(raftGroup); {
+	case node == e.Cluster.NodeID():
+		return -1, true
+	default:
+		return node, node >= 0
+	}
+}
+
+// MayReachDeleted says whether a client that knows a topic which was created again may reach the
+// leader of the deleted one, on a node that has not heard of the change. A quorum must then confirm
+// the leader before an answer moves a consumer. That fails once the other replicas are deleted.
+func (rc *Context) MayReachDeleted() bool { return rc.Mode.OneAddress || rc.FromPeer }
+
+// ImageWith returns this node's metadata. In one-address mode the client may have learnt of a new
+// topic from another node earlier than this node. So if has says that the metadata lacks something
+// that the request names, ImageWith waits for the latest metadata. outdated says that the wait has
+// failed.
+func (e *Env) ImageWith(ctx context.Context, rc *Context, has func(*metadata.Image) bool) (img *metadata.Image, outdated bool) {
+	img = e.Cluster.Image()
+	if !rc.Mode.OneAddress || has(img) {
+		return img, false
+	}
+	defer rc.Quota.Rest(rc.Quota.Begin())
+	return e.LatestImage(ctx)
+}
+
+// LatestImage waits for the latest metadata. If that fails it returns this node's, as outdated.
+func (e *Env) LatestImage(ctx context.Context) (img *metadata.Image, outdated bool) {
+	ctx, cancel := clock.WithTimeout(ctx, e.Clock, PresentWait)
+	defer cancel()
+	if present, err := e.Controller.Read(ctx); err == nil {
+		return present, false
+	}
+	return e.Cluster.Image(), true
+}
+
+// PresentWait is how long a request waits until this node's metadata is up to date.
+const PresentWait = time.Second
+
+// PresentImage waits until this node's metadata is as new as the newest that another node has
+// reported, and returns it. If that does not happen in time, it returns the older metadata with
+// group.ErrNotAvailable. A group's coordinator needs new metadata to find the topic that a name
+// stands for: while its link to the metadata's leader is down, a topic may be deleted and created
+// again under the same name.
+func (e *Env) PresentImage(ctx context.Context) (*metadata.Image, error) {
+	img, known := e.Cluster.Image(), uint64(0)
+	for id := range img.Nodes {
+		known = max(known, e.Cluster.ImageIndex(id))
+	}
+	if img.Index >= known {
+		return img, nil
+	}
+	ctx, cancel := clock.WithTimeout(ctx, e.Clock, PresentWait)
+	defer cancel()
+	if e.Cluster.Await(ctx, func() bool { return e.Cluster.Image().Index >= known }) != nil {
+		return img, group.ErrNotAvailable
+	}
+	return e.Cluster.Image(), nil
+}

@@ -1,0 +1,68 @@
+package request
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth/quota"
+	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/proxy"
+)
+
+// In one-address mode (one_address.go), and for a few APIs in any mode, this node forwards its
+// clients' requests to other nodes. They answer as on an ordinary listener, and forward nothing
+// again. They do not check permissions, because this node has done that.
+
+// ErrNoPermit refuses to forward a request about which nothing has decided.
+var ErrNoPermit = errors.New("broker: a request was to be forwarded, and nothing has decided whether the client may make it")
+
+// A connection between nodes carries 8,192 calls at a time. These limits leave room there for all
+// other calls.
+const (
+	MaxGroupCalls = 4096 // of Env.GroupCalls
+	MaxPolls      = 3072 // of Env.Polls
+)
+
+// CallLimit bounds the number of forwarded requests of one kind.
+type CallLimit struct {
+	most int32
+	n    atomic.Int32
+}
+
+// TryAcquire counts a request until Release. It returns false at the limit.
+func (l *CallLimit) TryAcquire() bool {
+	if l.n.Add(1) > l.most {
+		l.n.Add(-1)
+		return false
+	}
+	return true
+}
+
+// Release ends a request that TryAcquire has counted.
+func (l *CallLimit) Release() { l.n.Add(-1) }
+
+// AskPeer sends req to a node and returns its answer.
+func (e *Env) AskPeer(ctx context.Context, may access.Permit, node int32, req kmsg.Request) (kmsg.Response, error) {
+	return e.ask(ctx, may, node, nil, req)
+}
+
+// AskPeerAs is AskPeer for an API whose answer depends on the client's identity.
+func (e *Env) AskPeerAs(ctx context.Context, rc *Context, may access.Permit, node int32, req kmsg.Request) (kmsg.Response, error) {
+	client := &proxy.Client{ID: rc.Client(), Host: rc.Host()}
+	creates := req.Key() == int16(kmsg.StreamsGroupHeartbeat)
+	decides := creates || req.Key() == int16(kmsg.ConsumerGroupHeartbeat) && e.Cluster.Image().Secured()
+	if rc.Who != nil && (decides && e.Guard.HidesTopics() || creates && rc.Quota.Budget(quota.MutationRate).Limited()) {
+		client.Principal = string(rc.Who.Principal)
+	}
+	return e.ask(ctx, may, node, client, req)
+}
+
+func (e *Env) ask(ctx context.Context, may access.Permit, node int32, client *proxy.Client, req kmsg.Request) (kmsg.Response, error) {
+	if !may.Given() {
+		return nil, ErrNoPermit
+	}
+	return proxy.Ask(ctx, e.Forwarder, node, client, req, e.AnswerShape(req.Key()))
+}

@@ -1,0 +1,35 @@
+package request
+
+import "time"
+
+// This file has the timeouts and sizes that several kinds of requests have in common.
+
+// ReachWait is how long a request waits until this node knows and reaches the node that must answer
+// it, and ReachPause is the time between two attempts. In one-address mode the client has no other way
+// to that node, and would pause longer after each error.
+const (
+	ReachWait  = 3 * time.Second
+	ReachPause = 50 * time.Millisecond
+)
+
+// CallTimeout bounds one call between a coordinator and the leader of a partition. The node that
+// was called may hang, and another one have taken over. Calls are harmless if they come twice.
+const CallTimeout = 3 * time.Second
+
+// RemoteGrace is how much longer a call may take than the wait that it asks for.
+const RemoteGrace = 5 * time.Second
+
+// ConfirmTimeout bounds how long one read of all partitions waits for quorums. It is below
+// RemoteGrace, so that a forwarded fetch with very many such partitions is answered in time.
+const ConfirmTimeout = 3 * time.Second
+
+// ErrorPause bounds the rest of the wait of a fetch that repeats an error, because this node may
+// not notice when the cause of the error ends.
+const ErrorPause = 250 * time.Millisecond
+
+// FetchMemoryTimeout is how long a fetch waits for memory. It is then answered without records.
+const FetchMemoryTimeout = 5 * time.Second
+
+// MinFetchBytes is the amount that a fetch may read when other fetches hold nearly all memory. It is
+// a little more than the largest batch that a topic takes by default.
+const MinFetchBytes = 1<<20 + 64<<10
