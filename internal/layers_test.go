@@ -109,14 +109,15 @@ var folders = []folder{
 	}},
 	// The server and the broker do not know each other. The node connects them.
 	{"kafka", map[string][]string{
-		"payload":  nil,
-		"server":   {"payload"},
-		"wire":     nil,
-		"capacity": nil,
-		"proxy":    {"wire"},
-		"access":   {"capacity"},
-		"request":  {"access", "capacity", "payload", "proxy", "wire"},
-		"broker":   {"access", "capacity", "payload", "proxy", "request", "wire"},
+		"payload":    nil,
+		"server":     {"payload"},
+		"wire":       nil,
+		"capacity":   nil,
+		"proxy":      {"wire"},
+		"access":     {"capacity"},
+		"request":    {"access", "capacity", "payload", "proxy", "wire"},
+		"sharefetch": {"access", "capacity", "payload", "proxy", "request"},
+		"broker":     {"access", "capacity", "payload", "proxy", "request", "sharefetch", "wire"},
 	}},
 	{"node", map[string][]string{
 		"history":    nil,

@@ -7,7 +7,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/chronik-go/chronik/internal/kafka/broker"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
@@ -37,7 +36,7 @@ func (c *Core) findQueues() (all []*queueFigures) {
 				known[key], all = f, append(all, f)
 			}
 			f.lag, f.locks = f.lag+at.Lag, f.locks+locks
-			if limit := broker.SharesOf(c.broker).Limit(p, id); limit != share.NoLimit {
+			if limit := c.broker.Shares().Limit(p, id); limit != share.NoLimit {
 				f.limited[limit]++
 			}
 		}
@@ -108,7 +107,7 @@ func (c *Core) registerShares(reg prometheus.Registerer) {
 	reg.MustRegister(l)
 	c.registerShareLimits(reg, queues)
 
-	m, shares, counts := metrics{reg: reg, subsystem: "share"}, broker.SharesOf(c.broker), c.partitions.ShareCounts()
+	m, shares, counts := metrics{reg: reg, subsystem: "share"}, c.broker.Shares(), c.partitions.ShareCounts()
 	of := func(f func() int64) func() float64 { return func() float64 { return float64(f()) } }
 	m.gauge("dead_letters_waiting", "Records of the partitions led here whose dead letters are not written yet. If they stay, the log says why.", func() (n float64) {
 		for _, p := range c.partitions.Partitions() {

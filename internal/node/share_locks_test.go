@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/kafka/broker"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/testutil/long"
@@ -67,7 +66,7 @@ func TestShareRecordsThatDieWithoutALetterAreCounted(t *testing.T) {
 	j.send(3)
 	w := j.worker(j.nodes[0], "w")
 	j.want("acks", []any{w.fetch(3), w.ack(0, 1, share.Reject), w.ack(2, 2, share.Accept)}, "[[0-2#1] 0 0]")
-	j.await("dropped", 2, func() any { return broker.SharesOf(j.nodes[0].core.Load().broker).Dropped() })
+	j.await("dropped", 2, func() any { return j.nodes[0].core.Load().broker.Shares().Dropped() })
 }
 
 // startJobsWithLetters has a group that copies its dead records to a topic with a compression.type.

@@ -147,7 +147,7 @@ func (b *Broker) addLogDirTopic(dir *kmsg.DescribeLogDirsResponseDir, t *metadat
 
 // troubles lists this node's replicas that do not work, by topic and cause.
 func troubles(b *Broker, img *metadata.Image) (all []adminapi.Trouble) {
-	letters := b.shares.letters.refusals()
+	letters := b.shares.RefusedLetters()
 	for _, name := range b.sortedTopics(img) {
 		first := len(all)
 		for _, p := range img.Topics.At(name).Partitions {

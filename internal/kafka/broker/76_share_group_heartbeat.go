@@ -51,7 +51,7 @@ func shareHeartbeat(b *Broker, ctx context.Context, rc *request.Context, req *km
 	case b.guard.Sees(rc.Subject, auth.Read, auth.Group, req.GroupID) && slices.ContainsFunc(req.SubscribedTopicNames, hidden):
 		err = kerr.TopicAuthorizationFailed
 	case req.MemberEpoch == 0:
-		proxied, err = b.shares.creatingRequest(ctx, rc, req.GroupID, req)
+		proxied, err = b.creatingRequest(ctx, rc, req.GroupID, req)
 	default:
 		proxied, err = b.memberRequest(ctx, rc, req.GroupID, b.env.RequestTimeout, req)
 	}

@@ -100,7 +100,7 @@ func describeStarts(b *Broker, ctx context.Context, rc *request.Context, g kmsg.
 		}
 		out.Topics = append(out.Topics, starts)
 	}
-	for i, r := range b.shares.askLeaders(ctx, &call) {
+	for i, r := range b.shares.AskLeaders(ctx, &call) {
 		p := into[i]
 		p.StartOffset, p.Lag, p.LeaderEpoch = r.Start, r.Lag, r.Epoch
 		p.ErrorCode, p.ErrorMessage = b.env.Refusal(rc, kerr.ErrorForCode(r.Code))

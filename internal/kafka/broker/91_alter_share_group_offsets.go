@@ -35,7 +35,7 @@ func handleAlterShareGroupOffsets(b *Broker, ctx context.Context, rc *request.Co
 	_, restore := withhold[kmsg.AlterShareGroupOffsetsRequestTopic, kmsg.AlterShareGroupOffsetsResponseTopic](b, rc, auth.Read, &req.Topics,
 		func(t *kmsg.AlterShareGroupOffsetsRequestTopic) (string, bool) { return t.Topic, true })
 	resp := kmsg.NewPtrAlterShareGroupOffsetsResponse()
-	proxied, err := b.shares.creatingRequest(ctx, rc, req.GroupID, req)
+	proxied, err := b.creatingRequest(ctx, rc, req.GroupID, req)
 	if proxied != nil {
 		resp = proxied.(*kmsg.AlterShareGroupOffsetsResponse)
 	} else if err == nil {

@@ -24,6 +24,7 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/kafka/sharefetch"
 )
 
 // Storage is what a Broker knows of the places that hold its node's records.
@@ -142,7 +143,7 @@ type Broker struct {
 	missing     missingLeaders
 	refusals    refusals
 	fromImage
-	shares  *Shares
+	shares  *sharefetch.Engine
 	guard   *access.Guard
 	waiting atomic.Int64 // the bytes of the requests in awaitQuota
 
@@ -214,7 +215,10 @@ func New(cfg Config) (*Broker, error) {
 		return nil, err
 	}
 	b.sessions = newSessionCache(cfg.Clock, cfg.FetchSessions, cfg.FetchSessionPartitions, b.metrics)
-	b.shares = newShares(b)
+	b.shares = sharefetch.New(b.env, sharefetch.Config{
+		Memory: b.fetchHeld, Fetched: b.metrics.fetched, MaxWait: cfg.MaxFetchWait, SessionPartitions: cfg.FetchSessionPartitions,
+		ConfigLayers: b.configLayers, OffsetsPartition: b.offsetsPartition, Produce: b.produceOwn,
+	})
 	var seed [8]byte
 	if _, err := rand.Read(seed[:]); err != nil {
 		return nil, fmt.Errorf("broker: %w", err)
@@ -222,6 +226,9 @@ func New(cfg Config) (*Broker, error) {
 	b.connIDs.Store(binary.BigEndian.Uint64(seed[:]))
 	return b, nil
 }
+
+// Shares returns the broker's part of share groups.
+func (b *Broker) Shares() *sharefetch.Engine { return b.shares }
 
 // image returns this node's current metadata.
 func (b *Broker) image() *metadata.Image { return b.env.Cluster.Image() }

@@ -66,7 +66,7 @@ func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFu
 	if client.Protocol.SASL() {
 		login = (&loginState{c: c, login: c.session.NewLogin()}).take
 	}
-	return login, c.begin, c.session.Hold, func() { b.shares.disconnected(c.session, c.mode) }
+	return login, c.begin, c.session.Hold, func() { b.shares.Disconnected(c.session, c.mode) }
 }
 
 // begin is stage one of a request.

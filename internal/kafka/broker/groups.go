@@ -16,6 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -183,4 +184,46 @@ func nullSince(rc *request.Context, since int16, s string) *string {
 // before.
 func joinBound(rebalance int32) time.Duration {
 	return 2*time.Duration(max(rebalance, 0))*time.Millisecond + 15*time.Minute
+}
+
+// requireVersion comes before a request that may be the first use of a feature. While the cluster
+// has older nodes, it returns an error that clients retry.
+func requireVersion(b *Broker, ctx context.Context, version uint32, feature string) error {
+	if b.cfg.RequireVersion == nil {
+		return nil
+	}
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.env.RequestTimeout)
+	defer cancel()
+	if err := b.cfg.RequireVersion(ctx, version); err != nil {
+		b.env.Complain("clients wait for a feature that all nodes must know", "feature", feature, "error", err)
+		return request.Coded(kerr.CoordinatorNotAvailable, feature+" can't be used yet: "+err.Error())
+	}
+	return nil
+}
+
+// neverRequired reports that requireVersion has never succeeded. Then the cluster has no groups of
+// the types that need the version, and a coordinator may be too old to say so.
+func neverRequired(b *Broker, ctx context.Context, version uint32) bool {
+	if b.env.Cluster.Image().MinVersion >= version {
+		return false
+	}
+	img, outdated := b.env.LatestImage(ctx)
+	return !outdated && img.MinVersion < version
+}
+
+// creatingRequest is memberRequest for a request that may create a share group.
+func (b *Broker) creatingRequest(ctx context.Context, rc *request.Context, id string, req kmsg.Request) (kmsg.Response, error) {
+	if b.guard.Sees(rc.Subject, auth.Read, auth.Group, id) {
+		if len(id) > share.MaxID {
+			return nil, request.Coded(kerr.InvalidGroupID, fmt.Sprintf("the id of a share group has at most %d bytes", share.MaxID))
+		}
+		if err := requireVersion(b, ctx, transport.ShareVersion, "share groups"); err != nil {
+			return nil, err
+		}
+	}
+	answer, err := b.memberRequest(ctx, rc, id, b.env.RequestTimeout, req)
+	if answer == nil && err == nil {
+		_, err = b.env.PresentImage(ctx) // The group's configs and topics may be new.
+	}
+	return answer, err
 }

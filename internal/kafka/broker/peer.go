@@ -36,7 +36,7 @@ func (b *Broker) HandleCall(ctx context.Context, from int32, method uint16, body
 	case proxy.MethodJoin:
 		return b.handleJoin(ctx, body)
 	case proxy.MethodShares:
-		return proxy.AnswerShares(body, func(c *proxy.ShareCall) []proxy.ShareResult { return b.shares.answerCall(ctx, c) })
+		return proxy.AnswerShares(body, func(c *proxy.ShareCall) []proxy.ShareResult { return b.shares.AnswerCall(ctx, c) })
 	case proxy.MethodEnd:
 		return b.handleEnd(ctx, body)
 	default:
@@ -141,4 +141,20 @@ func (b *Broker) produceForwarded(f *proxy.Batch, followsFailure bool, done func
 		return
 	}
 	produce(p, f.Epoch, f.Transaction, f.Records, func(r partition.ProduceResult) { done(b.outcomeOf(r, img, request.ListenerConfig{}, f.RaftGroup)) })
+}
+
+// produceOwn sends a batch of this node's own to the leader of a Raft group, once. Unless it returns
+// an error, it calls done once.
+func (b *Broker) produceOwn(raftGroup uint64, records []byte, done func(proxy.Outcome)) error {
+	node, epoch := b.env.Cluster.Leader(raftGroup)
+	batch := &proxy.Batch{RaftGroup: raftGroup, Epoch: epoch, Conn: b.connIDs.Add(1), Records: records}
+	switch {
+	case node < 0:
+		return kerr.LeaderNotAvailable
+	case node == b.env.Cluster.NodeID():
+		b.produceForwarded(batch, false, done)
+	default:
+		proxy.Forward(b.env.Forwarder, node, batch, done)
+	}
+	return nil
 }

@@ -21,8 +21,8 @@ import (
 
 // This file decides where dead letters may go. A letter copies from one topic to another, so the
 // user who directs a group's letters (metadata.Director) needs Read on the topic of the jobs and
-// Write on that of the letters. This is checked when the user changes the group's configs, and
-// again for each batch of letters, because ACLs change and groups subscribe to further topics.
+// Write on that of the letters. This is checked when the user changes the group's configs.
+// Package sharefetch checks it again for each batch of letters.
 
 // directsLetters says whether a change makes its client the director of a group's dead letters. It
 // does if it sets their topic, also to the same name, or turns the copies on. after has the group's
@@ -117,53 +117,6 @@ func topicsOfJobs(b *Broker, ctx context.Context, group string) (topics []string
 	return topics
 }
 
-// letterRoute is the way of a group's dead letters from the topic of its jobs to their own.
-type letterRoute struct {
-	group, jobs, letters string
-	copies               bool // the letters have the jobs' content
-}
-
-func routeOfLetters(b *Broker, img *metadata.Image, group, jobs string) letterRoute {
-	cfg := b.shares.config(img, group)
-	return letterRoute{group: group, jobs: jobs, letters: cfg.String(config.DeadLetterTopic), copies: cfg.Bool(config.DeadLetterCopy)}
-}
-
-// decider is access.Guard.May, which logs its refusals, or access.Guard.Sees.
-type decider func(s access.Subject, op auth.Operation, kind auth.ResourceType, name string) bool
-
-// refusal says why letters can't take the route. It returns nil if they can, also if their topic
-// must be created first. policy is nil while ACLs are off.
-func (r letterRoute) refusal(img *metadata.Image, layers config.Layers, policy *auth.Policy, may decider) error {
-	if prefix := layers.BrokerValue(config.DeadLetterPrefix); !strings.HasPrefix(r.letters, prefix) {
-		return fmt.Errorf("the group's %s must begin with %q", config.DeadLetterTopic, prefix)
-	}
-	d, directed := metadata.DirectorOf(layers.Cluster, r.group, r.letters)
-	if directed {
-		as := access.Subject{Who: access.NewCaller(d.Principal, d.Host), Policy: policy}
-		const lacks = "%s has directed the letters of group %q, and lacks the permission %s on topic %q"
-		if !may(as, auth.Write, auth.Topic, r.letters) {
-			return fmt.Errorf(lacks, d.Principal, request.ShortName(r.group), auth.Write, request.ShortName(r.letters))
-		}
-		if !may(as, auth.Read, auth.Topic, r.jobs) {
-			return fmt.Errorf(lacks, d.Principal, request.ShortName(r.group), auth.Read, r.jobs)
-		}
-	}
-	t := img.Topics.At(r.letters)
-	if t == nil && strings.EqualFold(layers.BrokerValue(config.DeadLetterAutoCreate), "true") {
-		if directed && r.copies && access.Enforced(policy) && policy.Open(r.letters) && !policy.Open(r.jobs) {
-			return fmt.Errorf("topic %q needs an ACL before it is created, or everyone could read the jobs there", request.ShortName(r.letters))
-		}
-		return nil
-	}
-	if t == nil || t.OfRegistry() || t.Mirror.ReadOnly() || !layers.Topic(t.Configs).Bool(config.DeadLetterEnable) {
-		return fmt.Errorf("topic %q must exist, with %s=true", request.ShortName(r.letters), config.DeadLetterEnable)
-	}
-	return nil
-}
-
-// maxRefusedRoutes bounds the entries of adminapi.LettersStatus.Refused.
-const maxRefusedRoutes = 10_000
-
 // describeLetters answers the adminapi.LettersQuery in the tags of a request, if there is one.
 func describeLetters(b *Broker, rc *request.Context, from, to *kmsg.Tags) {
 	q, err := adminapi.Get[adminapi.LettersQuery](from, adminapi.LettersTag)
@@ -171,40 +124,11 @@ func describeLetters(b *Broker, rc *request.Context, from, to *kmsg.Tags) {
 		return
 	}
 	img := b.env.Cluster.Image()
-	status := adminapi.LettersStatus{Refused: refusedRoutes(b, rc, img, q.Jobs)}
+	status := adminapi.LettersStatus{Refused: b.shares.RefusedRoutes(rc.Subject, img, q.Jobs)}
 	if q.Unchecked && b.guard.Sees(rc.Subject, auth.DescribeConfigs, auth.Cluster, auth.ClusterName) {
 		status.Unchecked = uncheckedLetters(img)
 	}
 	adminapi.Put(to, adminapi.LettersTag, status)
-}
-
-// refusedRoutes returns adminapi.LettersStatus.Refused for the groups and topics that the client
-// may describe.
-func refusedRoutes(b *Broker, rc *request.Context, img *metadata.Image, jobs map[string][]string) map[string]map[string]string {
-	refused, count := map[string]map[string]string{}, 0
-	for group, topics := range jobs {
-		if !b.guard.Sees(rc.Subject, auth.Describe, auth.Group, group) {
-			continue
-		}
-		for _, topic := range topics {
-			route := routeOfLetters(b, img, group, topic)
-			if route.letters == "" || img.Topics.At(topic) == nil || !b.guard.Sees(rc.Subject, auth.Describe, auth.Topic, topic) {
-				continue
-			}
-			err := route.refusal(img, b.configLayers(img), rc.Policy, b.guard.Sees)
-			if err == nil {
-				continue
-			}
-			if refused[group] == nil {
-				refused[group] = map[string]string{}
-			}
-			refused[group][topic] = err.Error()
-			if count++; count == maxRefusedRoutes {
-				return refused
-			}
-		}
-	}
-	return refused
 }
 
 // uncheckedLetters returns adminapi.LettersStatus.Unchecked.

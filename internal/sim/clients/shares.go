@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/kafka/broker"
 	"github.com/chronik-go/chronik/internal/sim/checks"
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
@@ -143,7 +142,7 @@ func (l *ShareLoad) Finish() {
 	}
 	l.stopped = true
 	hasSessions := func(n *engine.Node) bool {
-		return n.Up() && n.Process.Registered && broker.SharesOf(n.Process.Core.Broker()).Sessions() > 0
+		return n.Up() && n.Process.Registered && n.Process.Core.Broker().Shares().Sessions() > 0
 	}
 	if !w.Run(within, func() bool { return l.running == 0 && !slices.ContainsFunc(w.Members, hasSessions) }) {
 		w.Fail("share sessions stay, with %d members left: %s", l.running, w.Describe())

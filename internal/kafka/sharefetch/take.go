@@ -1,4 +1,4 @@
-package broker
+package sharefetch
 
 import (
 	"cmp"
@@ -28,7 +28,7 @@ type shareTake struct {
 	maxBytes int
 	minBytes int   // fewer are not taken from a node, unless they reach a limit of the request
 	bytes    int   // of the records that were taken
-	held     int64 // of Broker.fetchHeld
+	held     int64 // of Config.Memory
 	waited   bool  // another node has ended its wait, perhaps to get the member's acks
 }
 
@@ -36,13 +36,13 @@ type shareTake struct {
 const maxShareBytes = 8 << 20
 
 func (op *shareRequest) maxWait() time.Duration {
-	return min(time.Duration(op.fetch.MaxWaitMillis)*time.Millisecond, op.b.cfg.MaxFetchWait)
+	return min(time.Duration(op.fetch.MaxWaitMillis)*time.Millisecond, op.e.cfg.MaxWait)
 }
 
 // run takes records until it has some, or the client must be answered.
 func (t *shareTake) run(ctx context.Context) {
-	clk, until := t.b.env.Clock, t.rc.Received.Add(t.maxWait())
-	t.resolve(t.b.shares.sessions.addWanted(t.shareRequest))
+	clk, until := t.e.env.Clock, t.rc.Received.Add(t.maxWait())
+	t.resolve(t.e.sessions.addWanted(t.shareRequest))
 	var spent bool
 	if t.maxBytes, spent = t.rc.Quota.FetchAllowance(min(max(int(t.fetch.MaxBytes), 0), maxShareBytes)); spent || len(t.wanted) == 0 {
 		return
@@ -77,10 +77,10 @@ func (t *shareTake) run(ctx context.Context) {
 		}
 	}
 	t.rc.Quota.Spend(quota.FetchRate, float64(t.bytes))
-	t.b.metrics.fetched.Add(float64(t.bytes))
+	t.e.cfg.Fetched.Add(float64(t.bytes))
 	if se := t.session; se != nil {
 		if se.failing.Store(t.bytes == 0 && t.failed()); t.bytes > 0 && se.ended.Load() {
-			t.b.shares.release(t.rc.Mode, se)
+			t.e.release(t.rc.Mode, se)
 			for _, p := range t.wanted {
 				p.records, p.locked = nil, nil
 			}
@@ -94,11 +94,11 @@ const gatherPause = 50 * time.Millisecond
 // gather pauses a fetch that has found too few bytes. It holds neither locks nor a turn meanwhile,
 // so other members can take the records. It returns false if the request must end.
 func (t *shareTake) gather(ctx context.Context, until time.Time) bool {
-	clk := t.b.env.Clock
+	clk := t.e.env.Clock
 	left := max(until.Sub(clk.Now()), 0)
 	over, stop := clock.After(clk, min(left, gatherPause))
 	defer stop()
-	return clock.Select(clk, t.interrupt, t.b.env.Draining, ctx.Done(), over) == 3 && left > gatherPause
+	return clock.Select(clk, t.interrupt, t.e.env.Draining, ctx.Done(), over) == 3 && left > gatherPause
 }
 
 func (t *shareTake) failed() bool {
@@ -108,23 +108,23 @@ func (t *shareTake) failed() bool {
 // allowed says whether the permissions and configs with which the request began still hold. If not,
 // it gets no records, and the client's next request is decided anew.
 func (t *shareTake) allowed(ctx context.Context) bool {
-	b, rc := t.b, t.rc
+	e, rc := t.e, t.rc
 	switch {
-	case ctx.Err() != nil, b.shares.settings(t.member.Group) != t.member.Settings:
+	case ctx.Err() != nil, e.settings(t.member.Group) != t.member.Settings:
 		return false
 	case rc.FromPeer:
 		return true
-	case (access.Enforced(rc.Policy) || rc.Who.HasAccount()) && b.guard.AwaitCurrent(ctx) != nil:
+	case (access.Enforced(rc.Policy) || rc.Who.HasAccount()) && e.env.Guard.AwaitCurrent(ctx) != nil:
 		return false
 	}
-	return b.guard.Policy() == rc.Policy && !b.guard.LoggedOut(rc.Who)
+	return e.env.Guard.Policy() == rc.Policy && !e.env.Guard.LoggedOut(rc.Who)
 }
 
 // takeAny takes records from the first node that has any. It returns false for lack of memory.
 func (t *shareTake) takeAny(ctx context.Context) bool {
-	memory := t.b.fetchHeld
+	memory := t.e.cfg.Memory
 	for _, parts := range byNode(t.wanted) {
-		if !memory.Acquire(ctx, request.MinFetchBytes, request.FetchMemoryTimeout, t.b.env.Draining) {
+		if !memory.Acquire(ctx, request.MinFetchBytes, request.FetchMemoryTimeout, t.e.env.Draining) {
 			return false
 		}
 		reserved := request.MinFetchBytes + memory.AcquireUpTo(int64(t.maxBytes)-request.MinFetchBytes)
@@ -148,7 +148,7 @@ func (t *shareTake) takeAny(ctx context.Context) bool {
 
 func (t *shareTake) hold(n int) {
 	t.held += int64(n)
-	t.b.fetchHeld.Add(int64(n))
+	t.e.cfg.Memory.Add(int64(n))
 }
 
 type localDelivery struct {
@@ -191,11 +191,11 @@ func (t *shareTake) confirm(ctx context.Context, got []localDelivery) {
 		return
 	}
 	t.unwatch()
-	bounded, cancel := clock.WithTimeout(ctx, t.b.env.Clock, request.ConfirmTimeout)
+	bounded, cancel := clock.WithTimeout(ctx, t.e.env.Clock, request.ConfirmTimeout)
 	defer cancel()
 	for _, d := range got {
 		p := d.part
-		if p.err = cmp.Or(d.confirmed.wait(t.b, bounded), ctx.Err()); p.err != nil {
+		if p.err = cmp.Or(d.confirmed.wait(bounded, t.e.env), ctx.Err()); p.err != nil {
 			p.local.Withdraw(d.Delivery)
 			continue
 		}
@@ -220,9 +220,9 @@ func (t *shareTake) takeRemote(ctx context.Context, parts []*sharePart, maxBytes
 	t.unwatch() // Others must not wait for their turn meanwhile.
 	req := t.forPeer(parts)
 	req.MinBytes, req.MaxBytes, req.MaxRecords = int32(t.minBytes), int32(maxBytes), t.fetch.MaxRecords
-	ctx, cancel := clock.WithTimeout(ctx, t.b.env.Clock, request.RemoteGrace)
+	ctx, cancel := clock.WithTimeout(ctx, t.e.env.Clock, request.RemoteGrace)
 	defer cancel()
-	answer, err := t.b.env.AskPeer(ctx, t.may, parts[0].node, req)
+	answer, err := t.e.env.AskPeer(ctx, t.may, parts[0].node, req)
 	if err != nil {
 		for _, p := range parts {
 			p.err = kerr.NotLeaderForPartition
@@ -242,7 +242,7 @@ func (t *shareTake) takeRemote(ctx context.Context, parts []*sharePart, maxBytes
 
 // watch waits until a partition may have records. It returns false if the request must end.
 func (t *shareTake) watch(ctx context.Context, until time.Time) bool {
-	b, clk := t.b, t.b.env.Clock
+	e, clk := t.e, t.e.env.Clock
 	left := until.Sub(clk.Now())
 	if left <= 0 || t.waited && !t.failed() {
 		return false
@@ -261,21 +261,21 @@ func (t *shareTake) watch(ctx context.Context, until time.Time) bool {
 				p.ticket = p.local.Ticket()
 				wait = min(wait, p.local.Watch(&t.member, t.waiter))
 			}
-		case !b.env.Polls.TryAcquire():
+		case !e.env.Polls.TryAcquire():
 			wait = min(wait, request.ErrorPause)
 		default:
 			calls.Go(func() {
-				defer b.env.Polls.Release()
+				defer e.env.Polls.Release()
 				req := t.forPeer(parts)
 				req.MaxWaitMillis = int32(left.Milliseconds()) + 1
-				_, _ = b.env.AskPeer(remote, t.may, parts[0].node, req) // takeRemote meets an error again
+				_, _ = e.env.AskPeer(remote, t.may, parts[0].node, req) // takeRemote meets an error again
 				answered()
 			})
 		}
 	}
 	expired, stop := clock.After(clk, wait)
 	defer stop()
-	by := clock.Select(clk, t.interrupt, b.env.Draining, expired, t.waiter.C(), remote.Done())
+	by := clock.Select(clk, t.interrupt, e.env.Draining, expired, t.waiter.C(), remote.Done())
 	t.waited = by == 4
 	return by > 2
 }

@@ -1,4 +1,4 @@
-package broker
+package sharefetch
 
 import (
 	"math"
@@ -49,10 +49,10 @@ type shareSessions struct {
 }
 
 // Sessions returns the number of share sessions on this node.
-func (s *Shares) Sessions() int {
-	s.sessions.mu.Lock()
-	defer s.sessions.mu.Unlock()
-	return len(s.sessions.all)
+func (e *Engine) Sessions() int {
+	e.sessions.mu.Lock()
+	defer e.sessions.mu.Unlock()
+	return len(e.sessions.all)
 }
 
 // enter finds the session of a request, opens it with epoch 0, or ends it with -1. A request that
@@ -96,7 +96,7 @@ func (c *shareSessions) enter(op *shareRequest, forget []kmsg.ShareFetchRequestF
 		if _, known := se.fetched[p.Partition]; !known {
 			se.parts = append(se.parts, p.Partition)
 			c.parts++
-			if room--; room < 0 || c.parts > op.b.cfg.FetchSessionPartitions {
+			if room--; room < 0 || c.parts > op.e.cfg.SessionPartitions {
 				c.end(se) // Its locks expire.
 				return kerr.ShareSessionLimitReached
 			}
@@ -170,9 +170,9 @@ func (c *shareSessions) end(se *shareSession) {
 	close(se.next)
 }
 
-// disconnected ends the sessions of a connection, and releases the records of their members.
-func (s *Shares) disconnected(on *access.Session, mode request.ListenerConfig) {
-	c := &s.sessions
+// Disconnected ends the sessions of a connection, and releases the records of their members.
+func (e *Engine) Disconnected(on *access.Session, mode request.ListenerConfig) {
+	c := &e.sessions
 	c.mu.Lock()
 	ended := slices.Clone(c.byConn[on])
 	for _, se := range ended {
@@ -180,25 +180,25 @@ func (s *Shares) disconnected(on *access.Session, mode request.ListenerConfig) {
 	}
 	c.mu.Unlock()
 	for _, se := range ended {
-		s.release(mode, se)
+		e.release(mode, se)
 	}
 }
 
 // release releases the records of a session that has ended. If that fails, their locks expire.
-func (s *Shares) release(mode request.ListenerConfig, se *shareSession) {
-	s.sessions.mu.Lock()
-	_, back := s.sessions.all[se.sessionKey]
-	s.sessions.mu.Unlock()
+func (e *Engine) release(mode request.ListenerConfig, se *shareSession) {
+	e.sessions.mu.Lock()
+	_, back := e.sessions.all[se.sessionKey]
+	e.sessions.mu.Unlock()
 	if back { // The locks of its next session here can't be told from these.
 		return
 	}
-	op := newShareRequest(s.b, &request.Context{Mode: mode}, &se.group, &se.member, -1)
+	op := newShareRequest(e, &request.Context{Mode: mode}, &se.group, &se.member, -1)
 	for _, p := range se.parts {
 		op.part(p)
 	}
 	op.may = access.OwnPermit
 	op.resolve(op.parts)
 	if op.beginAcks(); mode.OneAddress {
-		s.Start(func() { op.finishAcks(s.Context()) })
+		e.tasks.Start(func() { op.finishAcks(e.tasks.Context()) })
 	}
 }

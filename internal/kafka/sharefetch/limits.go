@@ -1,4 +1,4 @@
-package broker
+package sharefetch
 
 import (
 	"maps"
@@ -46,9 +46,9 @@ func (r *sessionRefusals) recent(group string, now time.Time) bool {
 
 // Limit returns the bound that keeps a group's members from the records of a partition that this
 // node leads, if any does.
-func (s *Shares) Limit(p *partition.Partition, group string) share.Limit {
+func (e *Engine) Limit(p *partition.Partition, group string) share.Limit {
 	limit := p.Shares().Limit(group)
-	if limit == share.NoLimit && s.refusals.recent(group, s.b.env.Clock.Now()) {
+	if limit == share.NoLimit && e.refusals.recent(group, e.env.Clock.Now()) {
 		return share.SessionLimit
 	}
 	return limit

@@ -1,4 +1,4 @@
-package broker
+package sharefetch
 
 import (
 	"context"
@@ -14,9 +14,8 @@ import (
 
 // StartFetch is the first stage of a ShareFetch, which waits for nothing. It returns the second stage.
 // A client's answer is a request.HeldResponse.
-func (s *Shares) StartFetch(rc *request.Context, req *kmsg.ShareFetchRequest) func(context.Context) (kmsg.Response, error) {
-	b := s.b
-	op := newShareRequest(b, rc, req.GroupID, req.MemberID, req.ShareSessionEpoch)
+func (e *Engine) StartFetch(rc *request.Context, req *kmsg.ShareFetchRequest) func(context.Context) (kmsg.Response, error) {
+	op := newShareRequest(e, rc, req.GroupID, req.MemberID, req.ShareSessionEpoch)
 	op.fetch, op.renews = req, req.IsRenewAck
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
@@ -31,11 +30,11 @@ func (s *Shares) StartFetch(rc *request.Context, req *kmsg.ShareFetchRequest) fu
 			op.finishAcks(ctx)
 			t.run(ctx)
 		case kerr.ShareSessionLimitReached: // The client would ask again at once.
-			over, stop := clock.After(b.env.Clock, op.maxWait())
+			over, stop := clock.After(e.env.Clock, op.maxWait())
 			defer stop()
-			clock.Select(b.env.Clock, over, b.env.Draining, ctx.Done())
+			clock.Select(e.env.Clock, over, e.env.Draining, ctx.Done())
 		}
-		resp := &heldResponse{ShareFetchResponse: op.answer(err), memory: b.fetchHeld, held: t.held}
+		resp := &heldResponse{ShareFetchResponse: op.answer(err), memory: e.cfg.Memory, held: t.held}
 		if rc.FromPeer {
 			resp.Release() // The broker counts the encoded answer.
 			return resp.ShareFetchResponse, nil
@@ -46,9 +45,8 @@ func (s *Shares) StartFetch(rc *request.Context, req *kmsg.ShareFetchRequest) fu
 
 // StartAcknowledge is the first stage of a ShareAcknowledge, which waits for nothing. It returns the
 // second stage.
-func (s *Shares) StartAcknowledge(rc *request.Context, req *kmsg.ShareAcknowledgeRequest) func(context.Context) (kmsg.Response, error) {
-	b := s.b
-	op := newShareRequest(b, rc, req.GroupID, req.MemberID, req.ShareSessionEpoch)
+func (e *Engine) StartAcknowledge(rc *request.Context, req *kmsg.ShareAcknowledgeRequest) func(context.Context) (kmsg.Response, error) {
+	op := newShareRequest(e, rc, req.GroupID, req.MemberID, req.ShareSessionEpoch)
 	op.renews = req.IsRenewAck
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {

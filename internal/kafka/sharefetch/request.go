@@ -1,4 +1,4 @@
-package broker
+package sharefetch
 
 import (
 	"cmp"
@@ -26,7 +26,7 @@ import (
 // In one-address mode the session stays on the client's node. That node sends the leaders requests
 // of the same two APIs, which they carry out without a session.
 type shareRequest struct {
-	b      *Broker
+	e      *Engine
 	rc     *request.Context
 	may    access.Permit
 	member partition.ShareMember
@@ -61,15 +61,15 @@ type sharePart struct {
 	locked      []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord
 }
 
-func newShareRequest(b *Broker, rc *request.Context, group, member *string, epoch int32) *shareRequest {
-	op := &shareRequest{b: b, rc: rc, epoch: epoch, byKey: map[consumer.Partition]*sharePart{}}
+func newShareRequest(e *Engine, rc *request.Context, group, member *string, epoch int32) *shareRequest {
+	op := &shareRequest{e: e, rc: rc, epoch: epoch, byKey: map[consumer.Partition]*sharePart{}}
 	if group != nil {
 		op.member.Group = *group
 	}
 	if member != nil {
 		op.member.ID = *member
 	}
-	op.config = b.shares.config(b.env.Cluster.Image(), op.member.Group)
+	op.config = e.config(e.env.Cluster.Image(), op.member.Group)
 	op.member.Settings = op.config.Settings
 	if rc.FromPeer {
 		op.member.Via = 1 + int64(rc.Peer)
@@ -106,7 +106,7 @@ func (op *shareRequest) begin() error {
 		return request.Coded(kerr.InvalidRequest, "the group id is empty or too long")
 	}
 	var err error
-	switch op.may = op.b.guard.Permit(op.rc.Subject, auth.Read, auth.Group, m.Group); {
+	switch op.may = op.e.env.Guard.Permit(op.rc.Subject, auth.Read, auth.Group, m.Group); {
 	case !op.may.Given():
 		err = kerr.GroupAuthorizationFailed
 	case m.ID == "" || len(m.ID) > consumer.MaxName:
@@ -116,15 +116,15 @@ func (op *shareRequest) begin() error {
 	case f == nil && op.epoch == 0:
 		err = kerr.InvalidShareSessionEpoch
 	case f == nil:
-		err = op.b.shares.sessions.enter(op, nil)
+		err = op.e.sessions.enter(op, nil)
 	case op.epoch == 0 && op.acked:
 		err = request.Coded(kerr.InvalidRequest, "a request that opens a share session can't have acknowledgements")
 	case op.renews && f.MaxBytes|f.MinBytes|f.MaxRecords|f.MaxWaitMillis != 0:
 		err = request.Coded(kerr.InvalidRequest, "a request that renews locks must have 0 for its limits of bytes, records and time")
 	default:
-		err = op.b.shares.sessions.enter(op, f.ForgottenTopicsData)
+		err = op.e.sessions.enter(op, f.ForgottenTopicsData)
 		if errors.Is(err, kerr.ShareSessionLimitReached) {
-			op.b.shares.refusals.add(m.Group, op.b.env.Clock.Now())
+			op.e.refusals.add(m.Group, op.e.env.Clock.Now())
 		}
 	}
 	if err == nil {
@@ -136,7 +136,7 @@ func (op *shareRequest) begin() error {
 
 // resolve finds the leaders of partitions.
 func (op *shareRequest) resolve(parts []*sharePart) {
-	img := op.b.env.Cluster.Image()
+	img := op.e.env.Cluster.Image()
 	for _, p := range parts {
 		if k := op.find(img, p); k != nil {
 			p.err = k
@@ -149,7 +149,7 @@ func (op *shareRequest) find(img *metadata.Image, p *sharePart) *kerr.Error {
 	if k != nil {
 		return k
 	}
-	if !op.b.guard.May(op.rc.Subject, auth.Read, auth.Topic, t.Name) {
+	if !op.e.env.Guard.May(op.rc.Subject, auth.Read, auth.Topic, t.Name) {
 		return kerr.TopicAuthorizationFailed
 	}
 	at, k := request.FindPartition(t, p.Index)
@@ -157,10 +157,10 @@ func (op *shareRequest) find(img *metadata.Image, p *sharePart) *kerr.Error {
 		return k
 	}
 	p.raftGroup = at.Group
-	if p.node, _ = op.b.env.Elsewhere(op.rc, at.Group); p.node >= 0 {
+	if p.node, _ = op.e.env.Elsewhere(op.rc, at.Group); p.node >= 0 {
 		return nil
 	}
-	local := op.b.shares.replica(at.Group)
+	local := op.e.replica(at.Group)
 	if local == nil {
 		return kerr.NotLeaderForPartition
 	}
@@ -222,16 +222,16 @@ func (op *shareRequest) finishAcks(ctx context.Context) {
 	if !op.acked && op.epoch != -1 {
 		return
 	}
-	ctx, cancel := clock.WithTimeout(ctx, op.b.env.Clock, op.b.env.RequestTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, op.e.env.Clock, op.e.env.RequestTimeout)
 	defer cancel()
 	var work []func()
 	for _, parts := range byNode(slices.DeleteFunc(slices.Clone(op.parts), func(p *sharePart) bool { return p.node < 0 || !op.settles(p) })) {
 		work = append(work, func() { op.forwardAcks(ctx, parts) })
 	}
-	request.InParallel(op.b.env.Clock, work, request.ParallelLookups)
+	request.InParallel(op.e.env.Clock, work, request.ParallelLookups)
 	for _, p := range op.parts {
 		if p.verdict != nil {
-			p.acknowledged(p.verdict.wait(op.b, ctx))
+			p.acknowledged(p.verdict.wait(ctx, op.e.env))
 		}
 	}
 }
@@ -246,9 +246,9 @@ func (op *shareRequest) forwardAcks(ctx context.Context, parts []*sharePart) {
 		req.Topics = append(req.Topics, kmsg.ShareAcknowledgeRequestTopic{TopicID: p.Topic, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{part}})
 		p.acknowledged(kerr.RequestTimedOut) // unless the answer says otherwise
 	}
-	ctx, cancel := clock.WithTimeout(ctx, op.b.env.Clock, request.RemoteGrace)
+	ctx, cancel := clock.WithTimeout(ctx, op.e.env.Clock, request.RemoteGrace)
 	defer cancel()
-	answer, err := op.b.env.AskPeer(ctx, op.may, parts[0].node, req)
+	answer, err := op.e.env.AskPeer(ctx, op.may, parts[0].node, req)
 	if err != nil {
 		return
 	}
@@ -263,12 +263,12 @@ func (op *shareRequest) forwardAcks(ctx context.Context, parts []*sharePart) {
 
 // answer returns the answer in the form of a ShareFetch. err is that of begin.
 func (op *shareRequest) answer(err error) *kmsg.ShareFetchResponse {
-	b, resp := op.b, kmsg.NewPtrShareFetchResponse()
-	if resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(op.rc, err); err != nil {
+	e, resp := op.e, kmsg.NewPtrShareFetchResponse()
+	if resp.ErrorCode, resp.ErrorMessage = e.env.Refusal(op.rc, err); err != nil {
 		return resp
 	}
 	resp.AcquisitionLockTimeoutMillis = int32(op.config.LockDuration.Milliseconds())
-	nodes, topics := request.NodeSet{Image: b.env.Cluster.Image(), Mode: op.rc.Mode}, map[[16]byte]int{}
+	nodes, topics := request.NodeSet{Image: e.env.Cluster.Image(), Mode: op.rc.Mode}, map[[16]byte]int{}
 	for _, p := range op.parts {
 		if !p.named && (op.epoch == -1 || p.err == nil && len(p.locked) == 0) {
 			continue
@@ -278,12 +278,12 @@ func (op *shareRequest) answer(err error) *kmsg.ShareFetchResponse {
 			out.Records = []byte{}
 		}
 		if p.err != nil && op.fetch != nil {
-			out.ErrorCode, out.ErrorMessage = b.env.Refusal(op.rc, request.Coded(request.FetchError(p.err), p.err.Error()))
+			out.ErrorCode, out.ErrorMessage = e.env.Refusal(op.rc, request.Coded(request.FetchError(p.err), p.err.Error()))
 		}
-		out.AcknowledgeErrorCode, out.AcknowledgeErrorMessage = b.env.Refusal(op.rc, p.ackErr)
+		out.AcknowledgeErrorCode, out.AcknowledgeErrorMessage = e.env.Refusal(op.rc, p.ackErr)
 		if moved := kerr.NotLeaderForPartition.Code; out.ErrorCode == moved || out.AcknowledgeErrorCode == moved {
 			out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = -1, -1
-			if l := b.env.OtherLeader(nodes.Image, op.rc.Mode, p.raftGroup); nodes.Add(l.Node) {
+			if l := e.env.OtherLeader(nodes.Image, op.rc.Mode, p.raftGroup); nodes.Add(l.Node) {
 				out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = l.Node, l.Epoch
 			}
 		}

@@ -1,4 +1,4 @@
-package broker
+package sharefetch
 
 import (
 	"context"
@@ -9,8 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
@@ -29,7 +27,7 @@ import (
 // written twice. That holds for groups without letters too, because a leader may not know yet that
 // they were turned on.
 type deadLetters struct {
-	*Shares
+	*Engine
 	written, dropped atomic.Int64
 
 	jobsMu  sync.Mutex
@@ -42,8 +40,10 @@ type deadLetters struct {
 // wrongLetterTopic is an error that only a change of configs or ACLs ends.
 type wrongLetterTopic struct{ error }
 
-// refusals returns such an error for each Raft group whose letters wait for that.
-func (l *deadLetters) refusals() map[uint64]string {
+// RefusedLetters returns for each Raft group why its dead letters wait for a change of configs or
+// ACLs, if they do.
+func (e *Engine) RefusedLetters() map[uint64]string {
+	l := &e.letters
 	l.jobsMu.Lock()
 	defer l.jobsMu.Unlock()
 	all := map[uint64]string{}
@@ -68,14 +68,14 @@ const (
 )
 
 // LettersWritten returns how many dead letters this node has written.
-func (s *Shares) LettersWritten() int64 { return s.letters.written.Load() }
+func (e *Engine) LettersWritten() int64 { return e.letters.written.Load() }
 
 // Dropped returns how many records have died here in groups without dead letters.
-func (s *Shares) Dropped() int64 { return s.letters.dropped.Load() }
+func (e *Engine) Dropped() int64 { return e.letters.dropped.Load() }
 
 // DeadRecords implements partition.ManagerConfig.DeadRecords.
-func (s *Shares) DeadRecords(p *partition.Partition, group string) {
-	l, job := &s.letters, letterJob{p, group}
+func (e *Engine) DeadRecords(p *partition.Partition, group string) {
+	l, job := &e.letters, letterJob{p, group}
 	l.jobsMu.Lock()
 	_, known := l.listed[job]
 	l.listed[job] = true
@@ -88,17 +88,17 @@ func (s *Shares) DeadRecords(p *partition.Partition, group string) {
 func (l *deadLetters) schedule(job letterJob) {
 	l.jobsMu.Lock()
 	defer l.jobsMu.Unlock()
-	if l.ready = append(l.ready, job); l.writers < maxLetterWriters && l.Start(l.work) {
+	if l.ready = append(l.ready, job); l.writers < maxLetterWriters && l.tasks.Start(l.work) {
 		l.writers++
 	}
 }
 
 // scheduleAfter lets a job wait for a download without a writer, which other jobs may need.
 func (l *deadLetters) scheduleAfter(download *objformat.Coming, job letterJob) {
-	l.b.env.Clock.AfterFunc(downloadPause, func() {
+	l.env.Clock.AfterFunc(downloadPause, func() {
 		if download.Ended() {
 			l.schedule(job)
-		} else if l.Context().Err() == nil {
+		} else if l.tasks.Context().Err() == nil {
 			l.scheduleAfter(download, job)
 		}
 	})
@@ -106,7 +106,7 @@ func (l *deadLetters) scheduleAfter(download *objformat.Coming, job letterJob) {
 
 func (l *deadLetters) work() {
 	l.jobsMu.Lock()
-	for len(l.ready) > 0 && l.Context().Err() == nil {
+	for len(l.ready) > 0 && l.tasks.Context().Err() == nil {
 		job := l.ready[0]
 		l.ready, l.listed[job] = slices.Delete(l.ready, 0, 1), false
 		l.jobsMu.Unlock()
@@ -117,12 +117,12 @@ func (l *deadLetters) work() {
 			l.refused[job] = wrong
 		}
 		switch coming, _ := errors.AsType[*objformat.Coming](err); {
-		case l.Context().Err() != nil:
+		case l.tasks.Context().Err() != nil:
 		case coming != nil:
 			l.scheduleAfter(coming, job)
 		case err != nil:
-			l.b.env.Complain("dead letters can't be written; their records wait", "group", request.ShortName(job.group), "topic", job.from.Topic(), "partition", job.from.Index(), "error", err)
-			l.b.env.Clock.AfterFunc(letterPause, func() { l.schedule(job) })
+			l.env.Complain("dead letters can't be written; their records wait", "group", request.ShortName(job.group), "topic", job.from.Topic(), "partition", job.from.Index(), "error", err)
+			l.env.Clock.AfterFunc(letterPause, func() { l.schedule(job) })
 		case more || l.listed[job]:
 			l.ready = append(l.ready, job)
 		default:
@@ -140,14 +140,14 @@ func (l *deadLetters) step(job letterJob) (more bool, err error) {
 	if len(op.Marks) == 0 || job.from.Leading() == 0 {
 		return false, nil
 	}
-	ctx, cancel := clock.WithTimeout(l.Context(), l.b.env.Clock, l.b.env.RequestTimeout)
+	ctx, cancel := clock.WithTimeout(l.tasks.Context(), l.env.Clock, l.env.RequestTimeout)
 	defer cancel()
-	img, err := l.b.env.Controller.Read(ctx) // An old image could say that the group wants no letters, or have old ACLs.
+	img, err := l.env.Controller.Read(ctx) // An old image could say that the group wants no letters, or have old ACLs.
 	if err != nil {
 		return false, err
 	}
 	var dropped int64
-	if route := routeOfLetters(l.b, img, job.group, job.from.Topic()); route.letters == "" {
+	if route := l.routeOfLetters(img, job.group, job.from.Topic()); route.letters == "" {
 		for _, m := range op.Marks {
 			dropped += m.End - m.First
 		}
@@ -156,8 +156,8 @@ func (l *deadLetters) step(job letterJob) (more bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		configs := l.b.configLayers(img).Topic(to.Configs)
-		batch := letterBatch{letterJob: job, Builder: record.NewBuilder(), now: l.b.env.Clock.Now().UnixMilli(),
+		configs := l.cfg.ConfigLayers(img).Topic(to.Configs)
+		batch := letterBatch{letterJob: job, Builder: record.NewBuilder(), now: l.env.Clock.Now().UnixMilli(),
 			limit: int(configs.Int("max.message.bytes")) - record.BatchOverhead, mayPack: configs.String("compression.type") == "producer"}
 		if op.Marks, err = batch.fill(op.Marks, route.copies); err != nil {
 			return false, err
@@ -178,18 +178,18 @@ func (l *deadLetters) step(job letterJob) (more bool, err error) {
 
 // topic returns the topic at the end of a route, if letters may go there. It may create the topic.
 func (l *deadLetters) topic(ctx context.Context, img *metadata.Image, route letterRoute) (*metadata.Topic, error) {
-	if err := route.refusal(img, l.b.configLayers(img), l.b.guard.Policy(), l.b.guard.May); err != nil {
+	if err := route.refusal(img, l.cfg.ConfigLayers(img), l.env.Guard.Policy(), l.env.Guard.May); err != nil {
 		return nil, wrongLetterTopic{err}
 	}
 	if t := img.Topics.At(route.letters); t != nil {
 		return t, nil
 	}
 	ask := controller.NewTopic{Name: route.letters, Partitions: -1, ReplicationFactor: -1, Configs: map[string]string{config.DeadLetterEnable: "true"}}
-	created, err := request.ResultAt(l.b.env.Controller.CreateTopics(ctx, []controller.NewTopic{ask}, false), 0)
+	created, err := request.ResultAt(l.env.Controller.CreateTopics(ctx, []controller.NewTopic{ask}, false), 0)
 	if err != nil {
 		return nil, err
 	}
-	img, _ = l.b.env.LatestImage(ctx)
+	img, _ = l.env.LatestImage(ctx)
 	if t := img.TopicsByID.At(created.ID); t != nil {
 		return t, nil
 	}
@@ -209,16 +209,10 @@ func (l *deadLetters) send(ctx context.Context, raftGroup uint64, letters *recor
 			v.done(nil)
 		}
 	}
-	node, epoch := l.b.env.Cluster.Leader(raftGroup)
-	switch batch := (&proxy.Batch{RaftGroup: raftGroup, Epoch: epoch, Conn: l.b.connIDs.Add(1), Records: records}); {
-	case node < 0:
-		return kerr.LeaderNotAvailable
-	case node == l.b.env.Cluster.NodeID():
-		l.b.produceForwarded(batch, false, done)
-	default:
-		proxy.Forward(l.b.env.Forwarder, node, batch, done)
+	if err := l.cfg.Produce(raftGroup, records, done); err != nil {
+		return err
 	}
-	return v.wait(l.b, ctx)
+	return v.wait(ctx, l.env)
 }
 
 // letterBatch is a batch of dead letters that is being built.

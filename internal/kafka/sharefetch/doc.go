@@ -1,0 +1,19 @@
+// Package sharefetch gives records to the members of share groups (KIP-932), and takes their acks.
+// An Engine owns a node's share sessions and writes its dead letters. The locks on records belong to
+// the partitions, and the members to the groups' coordinators.
+//
+// A ShareFetch or a ShareAcknowledge travels through it in these steps:
+//
+//  1. The first stage (stages.go) runs in the order of the connection's requests. It checks the
+//     request, enters the member's session (session.go), finds the leaders, and passes the acks to
+//     the partitions that are led here (request.go).
+//  2. The second stage sends the acks for other nodes, and waits until all are committed.
+//  3. A ShareFetch then locks records on the first node that has any, or waits for some (take.go).
+//  4. The answer holds the memory of its records until it has been sent.
+//
+// When a connection ends, its sessions end, and their records are released.
+//
+// Two kinds of work belong to no member's request. A coordinator changes a group's state in its
+// partitions through their leaders (leaders.go). Records that have died are written to another topic
+// (letters.go), if the route there is allowed (route.go).
+package sharefetch

@@ -1,0 +1,107 @@
+package sharefetch
+
+import (
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/capacity"
+	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/partition/share"
+)
+
+// Config configures an Engine. All fields are required.
+type Config struct {
+	// Memory bounds the bytes of records in answers that have not been sent, and Fetched counts them.
+	// Both are shared with Fetch.
+	Memory  *capacity.Limit
+	Fetched prometheus.Counter
+	// MaxWait bounds a long poll.
+	MaxWait time.Duration
+	// SessionPartitions bounds the number of partitions in all sessions together.
+	SessionPartitions int
+
+	// ConfigLayers returns the broker configs that apply on this node by an image.
+	ConfigLayers func(*metadata.Image) config.Layers
+	// OffsetsPartition returns the partition of __consumer_offsets that has a group, nil if there is
+	// no such topic.
+	OffsetsPartition func(img *metadata.Image, group string) *metadata.Partition
+	// Produce sends a batch of dead letters to the leader of a Raft group. Unless it returns an error,
+	// it calls done once.
+	Produce func(raftGroup uint64, records []byte, done func(proxy.Outcome)) error
+}
+
+// Engine is a node's part of share groups. It is safe for concurrent use.
+type Engine struct {
+	env      *request.Env
+	cfg      Config
+	tasks    *request.Background
+	configs  request.PerImage[*sync.Map] // *shareConfig by group; under "" for groups without configs
+	sessions shareSessions
+	refusals sessionRefusals
+	letters  deadLetters
+}
+
+// New returns an Engine, which must be closed.
+func New(env *request.Env, cfg Config) *Engine {
+	e := &Engine{env: env, cfg: cfg, tasks: request.NewBackground(env.Clock)}
+	e.sessions.all = map[sessionKey]*shareSession{}
+	e.sessions.byConn = map[*access.Session][]*shareSession{}
+	e.letters.Engine = e
+	e.letters.listed = map[letterJob]bool{}
+	e.letters.refused = map[letterJob]wrongLetterTopic{}
+	return e
+}
+
+// Close ends the work that belongs to no request, and waits for it.
+func (e *Engine) Close() { e.tasks.Close() }
+
+// shareConfig has the configs in force for a share group.
+type shareConfig struct {
+	share.Settings
+	config.Values
+	renew       bool
+	maxSessions int
+}
+
+func (e *Engine) config(img *metadata.Image, id string) *shareConfig {
+	known, set := e.configs.Of(img, func() *sync.Map { return &sync.Map{} }), img.GroupConfigs.At(id)
+	if len(set) == 0 {
+		id = ""
+	}
+	if c, ok := known.Load(id); ok {
+		return c.(*shareConfig)
+	}
+	l := e.cfg.ConfigLayers(img)
+	v := l.Group(set)
+	c := &shareConfig{Values: v, renew: v.Bool(config.ShareRenew), maxSessions: int(l.BrokerNumber(config.ShareMaxSessions)), Settings: share.Settings{
+		LockDuration: v.Duration(config.ShareLockDuration), DeliveryLimit: int16(v.Int(config.ShareDeliveryLimit)),
+		MaxLocks: v.Int(config.ShareMaxLocks), Delay: v.Duration(config.ShareRedeliveryDelay),
+		Committed: v.String(config.ShareIsolation) == "read_committed",
+	}}
+	known.Store(id, c)
+	return c
+}
+
+func (e *Engine) settings(id string) share.Settings {
+	return e.config(e.env.Cluster.Image(), id).Settings
+}
+
+// Timeouts implements group.Config.Share.
+func (e *Engine) Timeouts(id string) (session, heartbeat time.Duration) {
+	c := e.config(e.env.Cluster.Image(), id)
+	return c.Duration(config.ShareSessionTimeout), c.Duration(config.ShareHeartbeatInterval)
+}
+
+// replica returns this node's replica in a Raft group, or nil.
+func (e *Engine) replica(raftGroup uint64) *partition.Partition {
+	p, _ := e.env.Partitions.Replica(raftGroup)
+	local, _ := p.(*partition.Partition)
+	return local
+}

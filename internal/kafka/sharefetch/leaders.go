@@ -1,0 +1,158 @@
+package sharefetch
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/partition/share"
+)
+
+// Change implements group.Config.ChangeShares.
+func (e *Engine) Change(c group.ShareCall, done func([]error)) {
+	each := slices.Repeat([]error{group.ErrNotAvailable}, len(c.Changes))
+	if !e.tasks.Start(func() { e.change(&c, each); done(each) }) {
+		done(each)
+	}
+}
+
+func (e *Engine) change(c *group.ShareCall, each []error) {
+	// An old image could have another share.auto.offset.reset, or lack a topic that exists.
+	img, outdated := e.env.LatestImage(e.tasks.Context())
+	log := e.cfg.OffsetsPartition(img, c.Group)
+	if outdated || log == nil {
+		return
+	}
+	cfg := e.config(img, c.Group)
+	call := proxy.ShareCall{Group: c.Group, Stamp: share.Stamp{Log: log.Group, Term: c.Term, Sequence: c.Sequence}, Committed: cfg.Committed}
+	call.Timestamp, _ = config.ResetTimestamp(cfg.String(config.ShareOffsetReset), e.env.Clock.Now())
+	var asked []int
+	for i, ch := range c.Changes {
+		each[i] = nil // A deleted topic needs nothing.
+		if t := img.TopicsByID.At(ch.Topic); t != nil && int(ch.Index) < len(t.Partitions) {
+			call.Items = append(call.Items, proxy.ShareItem{RaftGroup: t.Partitions[ch.Index].Group, Kind: ch.Kind, Start: ch.Start})
+			asked = append(asked, i)
+		}
+	}
+	for i, r := range e.AskLeaders(e.tasks.Context(), &call) {
+		if each[asked[i]] = kerr.ErrorForCode(r.Code); r.Code == request.CodeOf(share.ErrFull) {
+			each[asked[i]] = share.ErrFull
+		}
+	}
+}
+
+// AskLeaders passes each item of a call to its partition's leader. It waits out an election.
+func (e *Engine) AskLeaders(ctx context.Context, call *proxy.ShareCall) []proxy.ShareResult {
+	clk := e.env.Clock
+	unreached := proxy.ShareResult{ShareProgress: proxy.ShareProgress{Code: kerr.NotLeaderForPartition.Code, Start: -1, Lag: -1}}
+	results := slices.Repeat([]proxy.ShareResult{unreached}, len(call.Items))
+	for late := clk.Now().Add(request.ReachWait); ; {
+		byNode := map[int32][]int{}
+		for i, it := range call.Items {
+			if node, _ := e.env.Cluster.Leader(it.RaftGroup); node >= 0 && results[i] == unreached {
+				byNode[node] = append(byNode[node], i)
+			}
+		}
+		var work []func()
+		for _, node := range slices.Sorted(maps.Keys(byNode)) {
+			work = append(work, func() { e.askNode(ctx, node, call, byNode[node], results) })
+		}
+		request.InParallel(clk, work, request.ParallelLookups)
+		if !slices.Contains(results, unreached) || !clk.Now().Before(late) || clock.Sleep(ctx, clk, request.ReachPause) != nil {
+			return results
+		}
+	}
+}
+
+// askNode sets the results of the items with these indexes, as far as the node answers.
+func (e *Engine) askNode(ctx context.Context, node int32, call *proxy.ShareCall, indexes []int, results []proxy.ShareResult) {
+	for some := range slices.Chunk(indexes, proxy.MaxShareItems) {
+		part := *call
+		part.Items = nil
+		for _, i := range some {
+			part.Items = append(part.Items, call.Items[i])
+		}
+		var got []proxy.ShareResult
+		var err error
+		ctx, cancel := clock.WithTimeout(ctx, e.env.Clock, request.CallTimeout)
+		if node == e.env.Cluster.NodeID() {
+			got = e.AnswerCall(ctx, &part)
+		} else {
+			got, err = proxy.AskShares(ctx, e.env.Forwarder, node, &part)
+		}
+		if cancel(); err != nil {
+			return
+		}
+		for k, i := range some {
+			results[i] = got[k]
+		}
+	}
+}
+
+// AnswerCall carries out a call on the node that leads its partitions.
+func (e *Engine) AnswerCall(ctx context.Context, call *proxy.ShareCall) []proxy.ShareResult {
+	results, work := make([]proxy.ShareResult, len(call.Items)), make([]func(), len(call.Items))
+	for i, it := range call.Items {
+		work[i] = func() {
+			r := &results[i]
+			r.Start, r.Lag = -1, -1
+			r.Code = request.CodeOf(e.answerItem(ctx, call, it, r))
+		}
+	}
+	request.InParallel(e.env.Clock, work, proxy.MaxShareItems)
+	return results
+}
+
+func (e *Engine) answerItem(ctx context.Context, call *proxy.ShareCall, it proxy.ShareItem, r *proxy.ShareResult) (err error) {
+	p := e.replica(it.RaftGroup)
+	if p == nil {
+		return kerr.NotLeaderForPartition
+	}
+	if it.Kind == 0 {
+		if err := p.Confirm(ctx); err != nil {
+			return err
+		}
+		if at, _, err := p.Shares().Progress(call.Group); err == nil {
+			r.Start, r.Lag, r.Epoch = at.Start, at.Lag, p.LeaderEpoch()
+		}
+		r.Limit = e.Limit(p, call.Group)
+		return nil
+	}
+	if it.Start < 0 {
+		end := p.Readable(call.Committed)
+		if it.Start, _, _, err = p.ListOffset(ctx, call.Timestamp, -1, call.Committed); err != nil {
+			return err
+		}
+		if it.Start < 0 { // All records are older.
+			it.Start = end
+		}
+	}
+	return e.commit(ctx, p, share.Op{Kind: it.Kind, Group: call.Group, Stamp: call.Stamp, Start: it.Start})
+}
+
+func (e *Engine) commit(ctx context.Context, p *partition.Partition, op share.Op) error {
+	var o verdict
+	p.Shares().Commit(op, o.done)
+	return o.wait(ctx, e.env)
+}
+
+// verdict is the future outcome of a request to a partition.
+type verdict struct{ request.Future[error] }
+
+func (o *verdict) done(err error) { o.Set(err, nil) }
+
+func (o *verdict) wait(ctx context.Context, env *request.Env) error {
+	err, late := o.Await(env, ctx, env.RequestTimeout)
+	if late != nil {
+		return kerr.RequestTimedOut
+	}
+	return err
+}

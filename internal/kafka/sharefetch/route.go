@@ -1,0 +1,93 @@
+package sharefetch
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
+)
+
+// A dead letter copies from one topic to another, so the user who directs a group's letters
+// (metadata.Director) needs Read on the topic of the jobs and Write on that of the letters. The broker
+// checks this when the user changes the group's configs. It is checked again here for each batch of
+// letters, because ACLs change and groups subscribe to further topics.
+
+// letterRoute is the way of a group's dead letters from the topic of its jobs to their own.
+type letterRoute struct {
+	group, jobs, letters string
+	copies               bool // the letters have the jobs' content
+}
+
+func (e *Engine) routeOfLetters(img *metadata.Image, group, jobs string) letterRoute {
+	cfg := e.config(img, group)
+	return letterRoute{group: group, jobs: jobs, letters: cfg.String(config.DeadLetterTopic), copies: cfg.Bool(config.DeadLetterCopy)}
+}
+
+// decider is access.Guard.May, which logs its refusals, or access.Guard.Sees.
+type decider func(s access.Subject, op auth.Operation, kind auth.ResourceType, name string) bool
+
+// refusal says why letters can't take the route. It returns nil if they can, also if their topic
+// must be created first. policy is nil while ACLs are off.
+func (r letterRoute) refusal(img *metadata.Image, layers config.Layers, policy *auth.Policy, may decider) error {
+	if prefix := layers.BrokerValue(config.DeadLetterPrefix); !strings.HasPrefix(r.letters, prefix) {
+		return fmt.Errorf("the group's %s must begin with %q", config.DeadLetterTopic, prefix)
+	}
+	d, directed := metadata.DirectorOf(layers.Cluster, r.group, r.letters)
+	if directed {
+		as := access.Subject{Who: access.NewCaller(d.Principal, d.Host), Policy: policy}
+		const lacks = "%s has directed the letters of group %q, and lacks the permission %s on topic %q"
+		if !may(as, auth.Write, auth.Topic, r.letters) {
+			return fmt.Errorf(lacks, d.Principal, request.ShortName(r.group), auth.Write, request.ShortName(r.letters))
+		}
+		if !may(as, auth.Read, auth.Topic, r.jobs) {
+			return fmt.Errorf(lacks, d.Principal, request.ShortName(r.group), auth.Read, r.jobs)
+		}
+	}
+	t := img.Topics.At(r.letters)
+	if t == nil && strings.EqualFold(layers.BrokerValue(config.DeadLetterAutoCreate), "true") {
+		if directed && r.copies && access.Enforced(policy) && policy.Open(r.letters) && !policy.Open(r.jobs) {
+			return fmt.Errorf("topic %q needs an ACL before it is created, or everyone could read the jobs there", request.ShortName(r.letters))
+		}
+		return nil
+	}
+	if t == nil || t.OfRegistry() || t.Mirror.ReadOnly() || !layers.Topic(t.Configs).Bool(config.DeadLetterEnable) {
+		return fmt.Errorf("topic %q must exist, with %s=true", request.ShortName(r.letters), config.DeadLetterEnable)
+	}
+	return nil
+}
+
+// maxRefusedRoutes bounds the entries of adminapi.LettersStatus.Refused.
+const maxRefusedRoutes = 10_000
+
+// RefusedRoutes returns adminapi.LettersStatus.Refused for the groups and topics that the client
+// may describe.
+func (e *Engine) RefusedRoutes(client access.Subject, img *metadata.Image, jobs map[string][]string) map[string]map[string]string {
+	refused, count := map[string]map[string]string{}, 0
+	for group, topics := range jobs {
+		if !e.env.Guard.Sees(client, auth.Describe, auth.Group, group) {
+			continue
+		}
+		for _, topic := range topics {
+			route := e.routeOfLetters(img, group, topic)
+			if route.letters == "" || img.Topics.At(topic) == nil || !e.env.Guard.Sees(client, auth.Describe, auth.Topic, topic) {
+				continue
+			}
+			err := route.refusal(img, e.cfg.ConfigLayers(img), client.Policy, e.env.Guard.Sees)
+			if err == nil {
+				continue
+			}
+			if refused[group] == nil {
+				refused[group] = map[string]string{}
+			}
+			refused[group][topic] = err.Error()
+			if count++; count == maxRefusedRoutes {
+				return refused
+			}
+		}
+	}
+	return refused
+}
