@@ -51,6 +51,7 @@ var folders = []folder{
 		"objformat":           {"objstore", "record", "segment/manifest", "segment/seal"},
 	}},
 	{"raft", map[string][]string{
+		"rpc":                  nil,
 		"transport/peerpb":     nil,
 		"transport":            {"transport/peerpb"},
 		"multiraft/leadership": nil,

@@ -16,8 +16,8 @@ import (
 // through clock.Recv, Select, Sleep and Group, with contexts of clock.WithTimeout; goroutines are
 // started in functions called Start only, which it does not call. The packages below them count too.
 var stepped = []string{
-	"storage/segment", "storage/objformat", "raft/multiraft", "cluster", "partition", "coord/group", "coord/txn",
-	"schema/registry", "service", "kafka",
+	"storage/segment", "storage/objformat", "raft/multiraft", "raft/rpc", "cluster", "partition", "coord/group",
+	"coord/txn", "schema/registry", "service", "kafka",
 }
 
 // notStepped are packages below those that use real sockets. The simulator replaces them.

@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/broker"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/service/backup"
 	"github.com/chronik-go/chronik/internal/service/tier"
 	"github.com/chronik-go/chronik/internal/storage/diskspace"
@@ -104,7 +105,7 @@ func (t *tiers) open(c *Core) {
 	}
 	cfg := tier.Config{
 		Node: c.cfg.ID(), Dir: c.env.Identity.Dir, Clock: c.env.Clock, Logger: c.log, Partitions: c.partitions, Cache: t.caches[0],
-		Image: c.metadata.Image, Read: c.controller.Read, Call: c.env.Peers.Call,
+		Image: c.metadata.Image, Read: c.controller.Read, Peers: c.env.Peers,
 		UploadInterval: func() time.Duration { return config.Milliseconds(c.configs.number(config.UploadInterval)) },
 		Busy:           func() bool { return c.env.WAL.Stalled() > busyLog },
 		Limits: tier.Limits{
@@ -160,16 +161,17 @@ func (t *tiers) registered(ctx context.Context, c *Core) error {
 	return err
 }
 
-func (t *tiers) handleCall(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error) {
-	switch {
-	case t == nil && method == backup.Method:
-		return tier.Serve(ctx, body, backup.WithoutBucket(node))
-	case t == nil:
-		return nil, errors.New("the node was started without --remote-url")
-	case method == backup.Method:
-		return tier.Serve(ctx, body, t.backups.Handle)
+// register has the node answer the calls about the bucket, even if it has none.
+func (t *tiers) register(m *rpc.Mux, node int32) {
+	if t != nil {
+		t.tier.Register(m)
+		t.backups.Register(m)
+		return
 	}
-	return tier.Serve(ctx, body, t.tier.Handle)
+	m.Handle(rpc.MethodTier, func(context.Context, int32, []byte) ([]byte, error) {
+		return nil, errors.New("the node was started without --remote-url")
+	})
+	backup.RegisterWithoutBucket(m, node)
 }
 
 func (t *tiers) close() {

@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/node/history"
 	"github.com/chronik-go/chronik/internal/node/httpserver"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -111,6 +112,6 @@ func (f *pageFacts) History(ctx context.Context, q history.Query) (_ history.Ans
 		case n.client.PeerVersion(id) < history.Version:
 			return nil, fmt.Errorf("node %d can't be reached, or runs an earlier release", id)
 		}
-		return n.client.Call(ctx, id, history.Method, body)
+		return n.client.Call(ctx, id, rpc.MethodHistory, body)
 	})
 }

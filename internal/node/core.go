@@ -26,6 +26,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/cleaner"
 	"github.com/chronik-go/chronik/internal/partition/scrub"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/schema/registry"
 	"github.com/chronik-go/chronik/internal/service/link"
@@ -159,6 +160,7 @@ type Core struct {
 	scrubber     *scrub.Scrubber
 	cleaner      *cleaner.Cleaner
 
+	calls   *rpc.Mux // answers the calls of other nodes
 	memory  longLivedMemory
 	tiers   *tiers
 	ctx     context.Context // ends when the core closes
@@ -220,6 +222,7 @@ func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 	}
 	c.openReconciler()
 	c.Recovery = newRecovery(c)
+	c.registerCalls()
 	if env.Opened != nil {
 		env.Opened(c)
 	}

@@ -3,15 +3,8 @@ package node
 import (
 	"context"
 
-	"github.com/chronik-go/chronik/internal/cluster/controller"
-	"github.com/chronik-go/chronik/internal/cluster/gossip"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/raft/transport"
-	"github.com/chronik-go/chronik/internal/schema/registry"
-	"github.com/chronik-go/chronik/internal/service/backup"
-	"github.com/chronik-go/chronik/internal/service/link"
-	"github.com/chronik-go/chronik/internal/service/reconcile"
-	"github.com/chronik-go/chronik/internal/service/recovery"
-	"github.com/chronik-go/chronik/internal/service/tier"
 )
 
 // Core is a transport.Handler: it gives each part the messages that other nodes send to it.
@@ -59,27 +52,32 @@ func (c *Core) HandlePeerDown(peer int32) {
 
 // HandleCall implements transport.Handler.
 func (c *Core) HandleCall(ctx context.Context, from int32, method uint16, body []byte) ([]byte, error) {
-	switch method {
-	case controller.Method:
-		return c.controller.HandleCall(ctx, from, method, body)
-	case tier.Method, backup.Method:
-		return c.tiers.handleCall(ctx, c.cfg.ID(), method, body)
-	case link.Method:
-		return tier.Serve(ctx, body, c.Links.Handle)
-	case gossip.ReportMethod:
+	return c.calls.HandleCall(ctx, from, method, body)
+}
+
+// registerCalls gives each method its handler. All parts must be open. The broker tells its own
+// methods apart, and refuses unknown ones.
+func (c *Core) registerCalls() {
+	c.calls = rpc.NewMux(c.broker)
+	c.calls.Handle(rpc.MethodController, func(ctx context.Context, from int32, body []byte) ([]byte, error) {
+		return c.controller.HandleCall(ctx, from, rpc.MethodController, body)
+	})
+	c.calls.Handle(rpc.MethodReport, func(context.Context, int32, []byte) ([]byte, error) {
 		return c.report().Encode(), nil
-	case reconcile.WithoutMethod:
-		return c.reconciler.HandleWithout(ctx, body)
-	case reconcile.MembersMethod:
-		return c.reconciler.HandleMembers(ctx, body)
-	case registry.Method:
-		return c.Registry.HandleCall(ctx, body)
-	case recovery.Method, recovery.MetadataMethod:
-		return c.Recovery.HandleCall(ctx, method, body)
-	case gossip.TimeMethod:
+	})
+	c.calls.Handle(rpc.MethodTime, func(context.Context, int32, []byte) ([]byte, error) {
 		return c.clocks().Tell(), nil
-	}
-	return c.broker.HandleCall(ctx, from, method, body)
+	})
+	c.calls.Handle(rpc.MethodMembers, func(ctx context.Context, _ int32, body []byte) ([]byte, error) {
+		return c.reconciler.HandleMembers(ctx, body)
+	})
+	c.calls.Handle(rpc.MethodWithout, func(ctx context.Context, _ int32, body []byte) ([]byte, error) {
+		return c.reconciler.HandleWithout(ctx, body)
+	})
+	c.Registry.Register(c.calls)
+	c.Recovery.Register(c.calls)
+	c.Links.Register(c.calls)
+	c.tiers.register(c.calls, c.cfg.ID())
 }
 
 // HandleForward implements transport.Handler.

@@ -12,7 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
-	"github.com/chronik-go/chronik/internal/service/reconcile"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 )
@@ -254,7 +254,7 @@ func TestQuestionsAboutAKeptReplicaWriteNoEntries(t *testing.T) {
 		r, _ := leader.core.Load().raft.Lookup("orders", 0)
 		before := r.Status().Commit
 		for range 20 {
-			answer, err := sound.client.Call(testContext(t), leader.cfg.ID(), reconcile.MembersMethod, question)
+			answer, err := sound.client.Call(testContext(t), leader.cfg.ID(), rpc.MethodMembers, question)
 			if err != nil || !slices.Equal(answer, []byte{2}) {
 				return fmt.Errorf("the answer is %v: %w", answer, err)
 			}

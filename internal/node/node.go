@@ -361,7 +361,7 @@ func (n *Node) run() error {
 	n.waitingFor("the cluster's metadata")
 	core := CoreConfig{
 		Config: n.cfg, Identity: n.formation.Identity(), FS: n.fs, Clock: n.clock, Tune: n.tune, WAL: n.wal, Peers: n.client, Logger: n.log, Audit: n.audit,
-		Registerer: n.reg, Fail: n.fail, Stage: n.waitingFor, CleanerMemory: n.cleanerMemory, Older: n.releases.AnyOlder, Current: n.notCurrent, Opened: func(c *Core) { n.core.Store(c) },
+		Registerer: n.reg, Fail: n.fail, Stage: n.waitingFor, CleanerMemory: n.cleanerMemory, Older: n.releases.AnyOlder, Current: n.notCurrent, Opened: n.acceptCalls,
 		Restored:   n.marks.Load().Fresh(),
 		Follow:     n.formation.Follow,
 		Stores:     n.stores,

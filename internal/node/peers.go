@@ -9,7 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/kafka/broker"
-	"github.com/chronik-go/chronik/internal/node/history"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -23,6 +23,14 @@ type peers struct {
 }
 
 var errStarting = errors.New("the node is still starting")
+
+// acceptCalls registers the calls that the node answers itself, and lets peers reach an opened core.
+func (n *Node) acceptCalls(c *Core) {
+	c.calls.Handle(rpc.MethodHistory, func(_ context.Context, _ int32, body []byte) ([]byte, error) {
+		return n.history.HandleCall(body)
+	})
+	n.core.Store(c)
+}
 
 // HandleEnvelopes implements transport.Handler.
 func (p *peers) HandleEnvelopes(from int32, envs []transport.Envelope) {
@@ -57,9 +65,6 @@ func (p *peers) HandleCall(ctx context.Context, from int32, method uint16, body 
 	c := p.node.core.Load()
 	if c == nil {
 		return nil, errStarting
-	}
-	if method == history.Method {
-		return p.node.history.HandleCall(body)
 	}
 	return c.HandleCall(ctx, from, method, body)
 }

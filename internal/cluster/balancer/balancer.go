@@ -19,6 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/gossip"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 )
 
 // Peers reaches the other nodes.
@@ -26,7 +27,7 @@ type Peers interface {
 	Peers() []int32
 	Connected(node int32) bool
 	PeerVersion(node int32) uint32
-	Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error)
+	rpc.Caller
 }
 
 // Balancer is one node's part in the balance. All exported fields are required. Its loops run until
@@ -128,7 +129,7 @@ func (b *Balancer) collect(ctx context.Context) map[int32]*gossip.Report {
 }
 
 func (b *Balancer) askReport(ctx context.Context, node int32) *gossip.Report {
-	body, err := b.Peers.Call(ctx, node, gossip.ReportMethod, nil)
+	body, err := b.Peers.Call(ctx, node, rpc.MethodReport, nil)
 	if err == nil {
 		var r *gossip.Report
 		if r, err = gossip.DecodeReport(body); err == nil {

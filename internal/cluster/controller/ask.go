@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -119,7 +120,7 @@ func (t *attempts) once(ctx context.Context) (*controllerpb.Answer, error) {
 	}
 	ctx, cancel := clock.WithTimeout(ctx, c.cfg.Clock, attemptTimeout)
 	defer cancel()
-	reply, err := c.cfg.Caller.Call(ctx, node, Method, t.body)
+	reply, err := c.cfg.Caller.Call(ctx, node, rpc.MethodController, t.body)
 	if err != nil {
 		c.hint.CompareAndSwap(node, -1)
 		t.silent = node
@@ -304,7 +305,7 @@ func answerError(a *controllerpb.Answer) error {
 // HandleCall answers a call of another node's controller. It never passes the call on: a node that
 // does not lead answers which node does. It returns an error only for a call that it can't read.
 func (c *Controller) HandleCall(ctx context.Context, from int32, method uint16, body []byte) ([]byte, error) {
-	if method != Method {
+	if method != rpc.MethodController {
 		return nil, fmt.Errorf("controller: no method %#x", method)
 	}
 	var a controllerpb.Ask

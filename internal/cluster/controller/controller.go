@@ -28,10 +28,8 @@ import (
 	"github.com/chronik-go/chronik/internal/base/defaults"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 )
-
-// Method is the number of the calls between controllers, for transport.Client.Call and HandleCall.
-const Method uint16 = 0x0301
 
 // Group is the local replica of the metadata group: *multiraft.Replica.
 type Group interface {
@@ -51,11 +49,6 @@ type Membership interface {
 	Confirm(done func(error))
 	// Configuration calls done with the present members. It works on the leader only.
 	Configuration(done func(multiraft.Configuration, error))
-}
-
-// Caller asks another node: *transport.Client.
-type Caller interface {
-	Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error)
 }
 
 // Limits bound the size of requests and of the metadata that they create. Zero selects the default.
@@ -88,7 +81,7 @@ type Config struct {
 	NodeID  int32
 	Machine *StateMachine
 	// Caller reaches other nodes; nil on a single node.
-	Caller Caller
+	Caller rpc.Caller
 	// Peers returns the nodes to ask for the leader when the local replica does not know it. Nil
 	// asks the nodes of the image.
 	Peers func() []int32

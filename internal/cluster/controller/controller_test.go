@@ -19,6 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -498,7 +499,7 @@ func TestHandleCallRefusesNonsense(t *testing.T) {
 		t.Error("unknown method")
 	}
 	for _, body := range [][]byte{nil, {1}, []byte("CMC\x01\x00\x00\x00\x01abc"), []byte("CMB\x01\x00\x00\x00\x00")} {
-		_, err := fc.ctl(1).HandleCall(testContext(t), 2, Method, body)
+		_, err := fc.ctl(1).HandleCall(testContext(t), 2, rpc.MethodController, body)
 		wantErr(t, fmt.Sprintf("%q", body), err, ErrCorrupt)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 )
 
 // sealed adds the header with the checksum to the bytes of a message.
@@ -46,7 +47,7 @@ func FuzzCall(f *testing.F) {
 		c := fc.ctl(1)
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
-		answer, err := c.HandleCall(ctx, 2, Method, sealed(body))
+		answer, err := c.HandleCall(ctx, 2, rpc.MethodController, sealed(body))
 		if err != nil {
 			var corrupt *CorruptError
 			if !errors.As(err, &corrupt) {

@@ -8,11 +8,12 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 )
 
 // heldCaller holds the first call back, and tells its sender that it has failed.
 type heldCaller struct {
-	Caller
+	rpc.Caller
 	deliver func()
 	holding func() // is called when the call is held back; may be nil
 }
@@ -120,7 +121,7 @@ func TestALateAttemptChangesNothingInTheRoundOfItsRepetition(t *testing.T) {
 
 // forgetfulCaller loses the first decisions of leaders, and calls the next of lost for each.
 type forgetfulCaller struct {
-	Caller
+	rpc.Caller
 	lost []func()
 }
 

@@ -8,13 +8,14 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // lateCaller loses requests and answers, and delivers some requests again after others that were
 // sent later.
 type lateCaller struct {
-	Caller
+	rpc.Caller
 	mu   sync.Mutex
 	rnd  *rand.Rand
 	late []func()

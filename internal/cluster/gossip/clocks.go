@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -31,12 +32,12 @@ const (
 type Clocks struct {
 	Clock clock.Clock
 	Peers interface {
-		Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error)
+		rpc.Caller
 		PeerVersion(node int32) uint32
 	}
 }
 
-// Tell answers a call of TimeMethod.
+// Tell answers a call of rpc.MethodTime.
 func (c Clocks) Tell() []byte { return binary.AppendVarint(nil, c.Clock.Now().UnixMilli()) }
 
 // ahead returns how much this node's clock is ahead of those of the nodes that answer, which is
@@ -49,7 +50,7 @@ func (c Clocks) ahead(ctx context.Context, nodes []int32) (all []time.Duration) 
 			ctx, cancel := clock.WithTimeout(ctx, c.Clock, clockTimeout)
 			defer cancel()
 			before := c.Clock.Now()
-			body, err := c.Peers.Call(ctx, id, TimeMethod, nil)
+			body, err := c.Peers.Call(ctx, id, rpc.MethodTime, nil)
 			if err != nil {
 				return // it can't be reached, or runs an older release
 			}

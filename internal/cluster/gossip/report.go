@@ -5,14 +5,6 @@ import (
 	"errors"
 )
 
-// ReportMethod is the number of the call by which a node asks another for its Report
-// (transport.Client.Call).
-const ReportMethod uint16 = 0x0302
-
-// TimeMethod is the number of the call by which a node asks another for its time. The answer is a
-// varint of milliseconds since 1970.
-const TimeMethod uint16 = 0x0303
-
 // Report is a node's description of itself to the controller, for the balance of the cluster.
 type Report struct {
 	// DiskSize and DiskFree are in bytes; a size of 0 means that they are not known.

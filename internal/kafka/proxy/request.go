@@ -17,34 +17,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/kafka/wire"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 )
 
-// The broker's methods on the streams between nodes.
+// The broker's methods on the streams between nodes. Package rpc describes them.
 const (
-	// MethodProduce is one batch on the ordered forward stream.
-	MethodProduce uint16 = 0x0b00
-	// MethodRequest is a whole Kafka request on behalf of a client.
-	MethodRequest uint16 = 0x0b01
-	// MethodRequestAs is MethodRequest with the client's id and address before it. Consumer groups
-	// tell their members apart by these.
-	MethodRequestAs uint16 = 0x0b02
-	// MethodRequestFor is MethodRequestAs with the client's principal as well. A consumer group's
-	// answer to a member depends on the member's permissions. The method is sent only while ACLs
-	// are enforced, and then all nodes know it.
-	MethodRequestFor uint16 = 0x0b04
-	// MethodReadable asks a node which of its replicas can serve consumers.
-	MethodReadable uint16 = 0x0b03
-	// MethodJoin asks the coordinator of a transactional id about a producer's transaction, and
-	// MethodEnd has partitions end transactions. They are sent only once there are transactions,
-	// and then all nodes know them.
-	MethodJoin uint16 = 0x0b05
-	MethodEnd  uint16 = 0x0b06
-	// MethodConsole is a whole Kafka request of a user of the console. The node that answers checks
-	// the user's permissions. Nodes since transport.ConsoleVersion know it.
-	MethodConsole uint16 = 0x0b07
-	// MethodShares asks partitions about their state of a share group. It is sent only once there
-	// are share groups, and then all nodes know it.
-	MethodShares uint16 = 0x0b08
+	MethodProduce    = rpc.MethodProduce
+	MethodRequest    = rpc.MethodRequest
+	MethodRequestAs  = rpc.MethodRequestAs
+	MethodRequestFor = rpc.MethodRequestFor
+	MethodReadable   = rpc.MethodReadable
+	MethodJoin       = rpc.MethodJoin
+	MethodEnd        = rpc.MethodEnd
+	MethodConsole    = rpc.MethodConsole
+	MethodShares     = rpc.MethodShares
 )
 
 // Forwarder reaches other nodes; transport.Client is one.

@@ -8,9 +8,7 @@ import (
 )
 
 const (
-	// Method is the call with which a node asks another. Query and Answer travel as JSON.
-	Method uint16 = 0x0e40
-	// Version is the first version of the protocol between nodes that has Method.
+	// Version is the first version of the protocol between nodes that has rpc.MethodHistory.
 	Version = 4
 	// AllTopics stands for the sum of all topics' traffic in a query.
 	AllTopics = ""
@@ -85,7 +83,7 @@ func (r *Recorder) Answer(q Query) Answer {
 	return a
 }
 
-// HandleCall answers a call of Method.
+// HandleCall answers a call of rpc.MethodHistory.
 func (r *Recorder) HandleCall(body []byte) ([]byte, error) {
 	var q Query
 	if err := json.Unmarshal(body, &q); err != nil {
@@ -94,8 +92,8 @@ func (r *Recorder) HandleCall(body []byte) ([]byte, error) {
 	return json.Marshal(r.Answer(q))
 }
 
-// Gather adds up the answers of nodes, for each of which call makes a call of Method. lacking has
-// those that did not answer, or that lack a part of the others' time.
+// Gather adds up the answers of nodes, for each of which call makes a call of rpc.MethodHistory.
+// lacking has those that did not answer, or that lack a part of the others' time.
 func Gather(ctx context.Context, q Query, nodes []int32, call func(context.Context, int32, []byte) ([]byte, error)) (all Answer, lacking []int32) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

@@ -20,7 +20,6 @@ package registry
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"log/slog"
 	"sync"
@@ -29,14 +28,13 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 )
 
 const (
-	// Method is the call by which a node sends a request to the leader.
-	Method uint16 = 0x0c00
 	// MaxBody bounds the body of a request, in bytes. JSON's escapes make a schema longer.
 	MaxBody = 3 * schema.MaxText
 	// RequestTimeout is how long a request waits for an answer of a leader.
@@ -64,8 +62,8 @@ type Config struct {
 	Log func(partition int32) (coord.Log, bool)
 	// Leader returns the node that leads a Raft group, -1 if none is known.
 	Leader func(raftGroup uint64) (node, epoch int32)
-	// Call is transport.Client.Call.
-	Call func(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error)
+	// Peers reaches the other nodes.
+	Peers rpc.Caller
 }
 
 // Request is a request of the REST API. Path and Query have their escapes. Nodes of different
@@ -223,14 +221,14 @@ func (r *Registry) attempt(ctx context.Context, c *call) *answer {
 	case -1:
 		return &answer{RetryReason: "none is known"}
 	case r.cfg.Node:
-		return r.serveAsLeader(ctx, *c)
+		return r.serveAsLeader(ctx, *c) // The endpoint would parse the request again.
 	}
-	a, err := r.forward(ctx, node, c.Request)
+	a, err := r.endpoint().Call(ctx, node, c.Request)
 	if err != nil {
 		mayHaveArrived := !errors.Is(err, transport.ErrPeerDown)
 		return failed(err, mayHaveArrived)
 	}
-	return a
+	return &a
 }
 
 // leaderNode returns the node that leads the topic, -1 if none is known.
@@ -243,30 +241,23 @@ func (r *Registry) leaderNode() int32 {
 	return node
 }
 
-// forward sends a request to another node, whose HandleCall answers it.
-func (r *Registry) forward(ctx context.Context, node int32, req Request) (*answer, error) {
-	body, err := r.cfg.Call(ctx, node, Method, catalog.Marshal(req))
-	if err != nil {
-		return nil, err
+// endpoint keeps HTML, because the items of a list go to the client as they arrive.
+func (r *Registry) endpoint() rpc.Endpoint[Request, answer] {
+	return rpc.Endpoint[Request, answer]{
+		Method: rpc.MethodRegistry, Node: r.cfg.Node, Peers: r.cfg.Peers, Serve: r.serveForwarded, KeepHTML: true,
 	}
-	a := new(answer)
-	if err := json.Unmarshal(body, a); err != nil {
-		return nil, err
-	}
-	return a, nil
 }
 
-// HandleCall answers a call of Method. The other node has checked the client's permissions.
-func (r *Registry) HandleCall(ctx context.Context, body []byte) ([]byte, error) {
-	var req Request
-	if err := json.Unmarshal(body, &req); err != nil {
-		return nil, err
-	}
+// Register has the registry answer the requests that other nodes forward.
+func (r *Registry) Register(m *rpc.Mux) { r.endpoint().Register(m) }
+
+// serveForwarded answers a request of another node, which has checked the client's permissions.
+func (r *Registry) serveForwarded(ctx context.Context, req Request) (answer, error) {
 	c, err := parseCall(req)
 	if err != nil {
-		return catalog.Marshal(failed(err, false)), nil
+		return *failed(err, false), nil
 	}
-	return catalog.Marshal(r.serveAsLeader(ctx, *c)), nil
+	return *r.serveAsLeader(ctx, *c), nil
 }
 
 // startLoader starts the goroutine that loads the topic whenever this node leads it, unless it runs

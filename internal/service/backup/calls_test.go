@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
 func TestCallsKeepTheirJSON(t *testing.T) {
 	values := []any{
-		Method,
+		rpc.MethodBackup,
 		Request{},
 		Request{Refresh: true},
 		Report{},

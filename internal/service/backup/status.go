@@ -12,12 +12,10 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/service/tier"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
-
-// Method is the call between nodes that carries a Request and its Report, in JSON.
-const Method uint16 = 0x1201
 
 // Request asks a node for its Report.
 type Request struct {
@@ -34,6 +32,13 @@ type Report struct {
 
 // askTimeout bounds the wait for the nodes' answers.
 const askTimeout = 3 * time.Second
+
+func (s *Service) endpoint() rpc.Endpoint[Request, Report] {
+	return rpc.Endpoint[Request, Report]{Method: rpc.MethodBackup, Node: s.Tier.Node, Peers: s.Tier.Peers, Serve: s.Handle}
+}
+
+// Register has the service answer the requests of other nodes.
+func (s *Service) Register(m *rpc.Mux) { s.endpoint().Register(m) }
 
 // Handle answers a request on this node.
 func (s *Service) Handle(ctx context.Context, req Request) (Report, error) {
@@ -61,12 +66,13 @@ func (s *Service) Report(q adminapi.BucketQuery) Report {
 	return r
 }
 
-// WithoutBucket returns what takes the place of Handle on a node without a Service.
-func WithoutBucket(node int32) func(context.Context, Request) (Report, error) {
-	return func(_ context.Context, req Request) (Report, error) {
+// RegisterWithoutBucket takes the place of Register on a node without a Service.
+func RegisterWithoutBucket(m *rpc.Mux, node int32) {
+	serve := func(_ context.Context, req Request) (Report, error) {
 		problem := fmt.Sprintf("node %d has no bucket: start it with the --remote-url of the others", node)
 		return Report{BucketUsage: adminapi.BucketUsage{Topic: req.Topic, Problems: []string{problem}}}, nil
 	}
+	rpc.Endpoint[Request, Report]{Method: rpc.MethodBackup, Serve: serve}.Register(m)
 }
 
 // askAll sends a request to all nodes. The reports of those that do not answer are zero.
@@ -78,7 +84,7 @@ func (s *Service) askAll(ctx context.Context, req Request) []Report {
 	g := clock.Group{Clock: s.clock}
 	for i, node := range nodes {
 		if s.Live(node) {
-			g.Go(func() { reports[i], _ = tier.Call(ctx, s.Tier, node, Method, req, s.Handle) })
+			g.Go(func() { reports[i], _ = s.endpoint().Call(ctx, node, req) })
 		}
 	}
 	g.Wait()

@@ -3,7 +3,6 @@ package link
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,10 +12,8 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 )
-
-// Method is the call between nodes that carries a Request and its Response, in JSON.
-const Method uint16 = 0x1300
 
 // Request asks a node for one of the things that its fields describe. If it has none but Link and
 // Topics, it asks for the node's findings about the link, and for reports on the partitions of these
@@ -163,6 +160,13 @@ func reportOn(p *partition.Partition, m *mirror) report {
 	return r
 }
 
+func (s *Service) endpoint() rpc.Endpoint[Request, Response] {
+	return rpc.Endpoint[Request, Response]{Method: rpc.MethodLink, Node: s.Node, Peers: s.Peers, Serve: s.Handle}
+}
+
+// Register has the service answer the requests of other nodes.
+func (s *Service) Register(m *rpc.Mux) { s.endpoint().Register(m) }
+
 // call sends a request to a node, which may be this one. A response with an error may have results too.
 func (s *Service) call(ctx context.Context, node int32, req Request) (Response, error) {
 	ctx, cancel := clock.WithTimeout(ctx, s.Clock, s.Timeout+s.Tick)
@@ -170,7 +174,7 @@ func (s *Service) call(ctx context.Context, node int32, req Request) (Response, 
 	if node == -1 {
 		return Response{}, errors.New("a partition has no leader in this cluster")
 	}
-	resp, err := s.exchange(ctx, node, req)
+	resp, err := s.endpoint().Call(ctx, node, req)
 	if err != nil {
 		resp.Error = err.Error()
 	}
@@ -178,23 +182,6 @@ func (s *Service) call(ctx context.Context, node int32, req Request) (Response, 
 		return resp, fmt.Errorf("node %d: %s", node, resp.Error)
 	}
 	return resp, nil
-}
-
-func (s *Service) exchange(ctx context.Context, node int32, req Request) (Response, error) {
-	if node == s.Node {
-		return s.Handle(ctx, req)
-	}
-	body, err := json.Marshal(req)
-	if err != nil {
-		return Response{}, err
-	}
-	body, err = s.Call(ctx, node, Method, body)
-	if err != nil {
-		return Response{}, err
-	}
-	var resp Response
-	err = json.Unmarshal(body, &resp)
-	return resp, err
 }
 
 // callAll sends a request to all reachable nodes, and returns their responses with the first error.

@@ -19,6 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 )
 
 // Config has the dependencies of a Service. Only Limits may be zero.
@@ -34,7 +35,7 @@ type Config struct {
 	Leader      func(raftGroup uint64) (node, epoch int32)
 	Coordinator func(ctx context.Context, group string) (int32, error)
 	Live        func() []int32
-	Call        func(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error)
+	Peers       rpc.Caller
 	// Dial connects to a broker of a link's source. An empty address stands for any broker.
 	Dial func(ctx context.Context, link, addr string) (Conn, error)
 	Limits

@@ -13,22 +13,14 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // A node deletes its replica of an existing partition only if the partition's Raft group says that
 // the replica is not a member. The metadata are not enough for that: they follow the Raft group,
 // and may be old or wrong. The node asks the leader, which first has a quorum confirm its
-// leadership, and then returns the members (MembersMethod).
-
-// MembersMethod is the number of the call with which a node asks the leader of a Raft group for its
-// members. The request is the id of the Raft group as a uvarint. The id of a fenced replica may
-// follow: the leader then does not make it a needed voter (multiraft.Replica.ConfirmWithout).
-//
-// The answer is 0 if the node does not lead, or if no quorum confirms it, and 2 if its damage keeps
-// it from answering. Otherwise it begins with 1, and has the replica id of each member and its node
-// plus 1 (0: unknown), as uvarints.
-const MembersMethod uint16 = 0x0304
+// leadership, and then returns the members (rpc.MethodMembers).
 
 const (
 	// membersTimeout bounds one question for the members of a Raft group, and askAgainAfter is the
@@ -53,7 +45,13 @@ func questionTimeout(fenced uint64) time.Duration {
 	return membersTimeout
 }
 
-// HandleMembers answers a call of MembersMethod.
+// HandleMembers answers a call of rpc.MethodMembers. The request is the id of the Raft group as a
+// uvarint. The id of a fenced replica may follow: the leader then does not make it a needed voter
+// (multiraft.Replica.ConfirmWithout).
+//
+// The answer is 0 if the node does not lead, or if no quorum confirms it, and 2 if its damage keeps
+// it from answering. Otherwise it begins with 1, and has the replica id of each member and its node
+// plus 1 (0: unknown), as uvarints.
 func (r *Reconciler) HandleMembers(ctx context.Context, body []byte) ([]byte, error) {
 	id, n := binary.Uvarint(body)
 	if n <= 0 {
@@ -131,7 +129,7 @@ func (c *Config) askMembers(ctx context.Context, raftGroup, fenced uint64) (memb
 	case c.Peers.PeerVersion(leader) < transport.MembersVersion:
 		return nil, false, nil
 	}
-	b, err := c.Peers.Call(ctx, leader, MembersMethod, binary.AppendUvarint(binary.AppendUvarint(nil, raftGroup), fenced))
+	b, err := c.Peers.Call(ctx, leader, rpc.MethodMembers, binary.AppendUvarint(binary.AppendUvarint(nil, raftGroup), fenced))
 	switch {
 	case err != nil:
 		return nil, true, err

@@ -31,6 +31,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
@@ -105,8 +106,7 @@ type Peers interface {
 	// PeerVersion returns the version of the protocol to use with a node, 0 while it is not
 	// connected.
 	PeerVersion(node int32) uint32
-	// Call asks a node, and waits for the answer.
-	Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error)
+	rpc.Caller
 }
 
 // Config configures a Reconciler. All fields but Callers are required.

@@ -15,12 +15,8 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 )
-
-// WithoutMethod is the number of the call with which the controller asks whether the Raft groups
-// that a node leads can do without another node's data directory. It takes a withoutQuestion and
-// returns a withoutAnswer, as JSON.
-const WithoutMethod uint16 = 0x0340
 
 // withoutTimeout is how long the Raft groups have to confirm. The call may take a second more, and
 // must end within an attempt of the request to the controller.
@@ -90,14 +86,15 @@ func (c *Config) askWithout(ctx context.Context, node int32, q withoutQuestion) 
 		return c.answerWithout(ctx, q)
 	}
 	body, _ := json.Marshal(q) // numbers can't fail
-	body, err := c.Peers.Call(ctx, node, WithoutMethod, body)
+	body, err := c.Peers.Call(ctx, node, rpc.MethodWithout, body)
 	if err != nil || json.Unmarshal(body, &a) != nil {
 		return withoutAnswer{}
 	}
 	return a
 }
 
-// HandleWithout answers a call of WithoutMethod.
+// HandleWithout answers a call of rpc.MethodWithout. It takes a withoutQuestion, and returns a
+// withoutAnswer.
 func (r *Reconciler) HandleWithout(ctx context.Context, body []byte) ([]byte, error) {
 	var q withoutQuestion
 	if err := json.Unmarshal(body, &q); err != nil {

@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,14 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
-)
-
-// The methods of calls between nodes.
-const (
-	// Method carries a request and its replies as JSON.
-	Method uint16 = 0x0d00
-	// MetadataMethod has no request. It is answered with the node's survivingMetadata.
-	MetadataMethod uint16 = 0x0d01
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 )
 
 // task is what a node is asked to do with each of some Raft groups.
@@ -105,22 +97,11 @@ func (s *Service) callAll(ctx context.Context, req request, places []place) map[
 
 // call sends a request to one node, which may be this one.
 func (s *Service) call(ctx context.Context, node int32, req request) ([]reply, error) {
-	if node == s.cfg.Node {
-		return s.serve(ctx, req)
-	}
-	if !s.cfg.View.Live(node) {
+	if node != s.cfg.Node && !s.cfg.View.Live(node) {
 		return nil, errors.New("the node can't be reached")
 	}
-	body, err := json.Marshal(req)
+	replies, err := s.endpoint().Call(ctx, node, req)
 	if err != nil {
-		return nil, err
-	}
-	body, err = s.cfg.Peers.Call(ctx, node, Method, body)
-	if err != nil {
-		return nil, err
-	}
-	var replies []reply
-	if err := json.Unmarshal(body, &replies); err != nil {
 		return nil, err
 	}
 	if len(replies) != len(req.Groups) {
@@ -129,22 +110,21 @@ func (s *Service) call(ctx context.Context, node int32, req request) ([]reply, e
 	return replies, nil
 }
 
-// HandleCall answers a call of Method or MetadataMethod.
-func (s *Service) HandleCall(ctx context.Context, method uint16, body []byte) ([]byte, error) {
-	if method == MetadataMethod {
-		m, err := readMetadata(s.cfg.WAL)
-		if err != nil {
-			return nil, err
-		}
-		return m.encode()
-	}
-	var req request
-	if err := json.Unmarshal(body, &req); err != nil {
-		return nil, err
-	}
-	replies, err := s.serve(ctx, req)
+func (s *Service) endpoint() rpc.Endpoint[request, []reply] {
+	return rpc.Endpoint[request, []reply]{Method: rpc.MethodRecovery, Node: s.cfg.Node, Peers: s.cfg.Peers, Serve: s.serve}
+}
+
+// Register has the service answer the calls of other nodes.
+func (s *Service) Register(m *rpc.Mux) {
+	s.endpoint().Register(m)
+	m.Handle(rpc.MethodSurvivingMetadata, s.handleMetadata)
+}
+
+// handleMetadata answers with this node's survivingMetadata.
+func (s *Service) handleMetadata(context.Context, int32, []byte) ([]byte, error) {
+	m, err := readMetadata(s.cfg.WAL)
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(replies)
+	return m.encode()
 }

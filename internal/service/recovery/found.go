@@ -14,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
@@ -23,7 +24,7 @@ type Founding struct {
 	WAL      *wal.Log
 	Clock    clock.Clock
 	Logger   *slog.Logger
-	Peers    Caller
+	Peers    rpc.Caller
 	// Invite tells a node this node's identity (bootstrap.Identity.Following), and connects to it.
 	Invite func(ctx context.Context, n *metadata.Node) error
 	// Stage is called with a description of each wait.
@@ -122,7 +123,7 @@ func (f *Founding) fetchMetadata(ctx context.Context, n *metadata.Node) ([]byte,
 	if err := f.Invite(ctx, n); err != nil {
 		return nil, err
 	}
-	return f.Peers.Call(ctx, n.ID, MetadataMethod, nil)
+	return f.Peers.Call(ctx, n.ID, rpc.MethodSurvivingMetadata, nil)
 }
 
 // Install replaces the metadata's log by an image, whose nodes become the members. It does not wait

@@ -16,14 +16,10 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/schema/registry"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
-
-// Caller sends a request to another node. *transport.Client implements it.
-type Caller interface {
-	Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error)
-}
 
 // Config has the parts of a node that a Service uses. All are required.
 type Config struct {
@@ -32,7 +28,7 @@ type Config struct {
 	Logger          *slog.Logger
 	ElectionTimeout time.Duration
 
-	Peers        Caller
+	Peers        rpc.Caller
 	View         *gossip.View
 	WAL          *wal.Log
 	RaftGroups   *multiraft.Service

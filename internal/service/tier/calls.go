@@ -2,15 +2,12 @@ package tier
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
-
-// Method is the call between nodes that carries a Request and its Response, in JSON.
-const Method uint16 = 0x1200
 
 // Request asks a node either for pins or, if StartOf is set, for the local start of a replica.
 type Request struct {
@@ -41,9 +38,18 @@ type PinStatus struct {
 
 var errReplicaBehind = errors.New("its replica is behind")
 
+func (s *Service) endpoint() rpc.Endpoint[Request, Response] {
+	return rpc.Endpoint[Request, Response]{Method: rpc.MethodTier, Node: s.Node, Peers: s.Peers, Serve: s.Handle}
+}
+
+// Register has the service answer the requests of other nodes.
+func (s *Service) Register(m *rpc.Mux) { s.endpoint().Register(m) }
+
 // Ask sends a request to a node, which may be this one.
 func (s *Service) Ask(ctx context.Context, node int32, req Request) (Response, error) {
-	return Call(ctx, s, node, Method, req, s.Handle)
+	ctx, cancel := clock.WithTimeout(ctx, s.Clock, callTimeout)
+	defer cancel()
+	return s.endpoint().Call(ctx, node, req)
 }
 
 // Handle answers a request on this node.
@@ -60,39 +66,4 @@ func (s *Service) Handle(_ context.Context, req Request) (Response, error) {
 		return Response{}, errReplicaBehind
 	}
 	return Response{Start: start}, nil
-}
-
-// Call sends a request to a node in JSON. If the node is this one, local answers it.
-func Call[Q, A any](
-	ctx context.Context, s *Service, node int32, method uint16, req Q, local func(context.Context, Q) (A, error),
-) (A, error) {
-	ctx, cancel := clock.WithTimeout(ctx, s.Clock, callTimeout)
-	defer cancel()
-	if node == s.Node {
-		return local(ctx, req)
-	}
-	var resp A
-	body, err := json.Marshal(req)
-	if err != nil {
-		return resp, err
-	}
-	body, err = s.Call(ctx, node, method, body)
-	if err != nil {
-		return resp, err
-	}
-	err = json.Unmarshal(body, &resp)
-	return resp, err
-}
-
-// Serve is the other side of Call. It decodes a request, and encodes the response of local.
-func Serve[Q, A any](ctx context.Context, body []byte, local func(context.Context, Q) (A, error)) ([]byte, error) {
-	var req Q
-	if err := json.Unmarshal(body, &req); err != nil {
-		return nil, err
-	}
-	resp, err := local(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	return json.Marshal(resp)
 }

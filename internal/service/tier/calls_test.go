@@ -5,13 +5,14 @@ import (
 	"os"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
 func TestCallsKeepTheirJSON(t *testing.T) {
 	pin := &objformat.Pin{Name: "pins/b.7", Term: 2, End: 3, Bytes: 4, Tiered: true}
 	values := []any{
-		Method,
+		rpc.MethodTier,
 		Request{},
 		Request{Groups: []uint64{1, 2}, Backup: "b", Attempt: 3, StartOf: 4, Version: 5},
 		Response{},

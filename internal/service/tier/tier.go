@@ -25,6 +25,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/defaults"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
@@ -42,8 +43,8 @@ type Config struct {
 	Image func() *metadata.Image
 	// Read returns metadata that include everything that was committed before the call.
 	Read func(context.Context) (*metadata.Image, error)
-	// Call calls another node.
-	Call func(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error)
+	// Peers reaches the other nodes.
+	Peers rpc.Caller
 	// UploadInterval returns remote.upload.interval.ms.
 	UploadInterval func() time.Duration
 	// Busy reports whether producers wait for the disk. Uploads then pause between objects.
