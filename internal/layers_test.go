@@ -118,7 +118,8 @@ var folders = []folder{
 		"access":     {"capacity"},
 		"request":    {"access", "capacity", "payload", "proxy", "wire"},
 		"sharefetch": {"access", "capacity", "payload", "proxy", "request"},
-		"broker":     {"access", "capacity", "payload", "proxy", "request", "sharefetch", "wire"},
+		"fetch":      {"access", "capacity", "payload", "proxy", "request", "wire"},
+		"broker":     {"access", "capacity", "fetch", "payload", "proxy", "request", "sharefetch", "wire"},
 	}},
 	{"node", map[string][]string{
 		"history":    nil,

@@ -139,7 +139,7 @@ func (b *Broker) listOffset(ctx context.Context, rc *request.Context, may access
 	if at.local == nil {
 		return b.listOffsetAt(ctx, may, &at, rp, isolation, op)
 	}
-	offset, ts, epoch, err := at.local.ListOffset(ctx, rp.Timestamp, rp.CurrentLeaderEpoch, isolation == readCommitted)
+	offset, ts, epoch, err := at.local.ListOffset(ctx, rp.Timestamp, rp.CurrentLeaderEpoch, isolation == request.ReadCommitted)
 	// The offset of a deleted topic would skip records. The latest offset is confirmed already.
 	if err == nil && offset > 0 && rp.Timestamp != partition.TimestampLatest && rc.MayReachDeleted() {
 		err = at.local.Confirm(ctx)

@@ -22,6 +22,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
+	"github.com/chronik-go/chronik/internal/kafka/fetch"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/sharefetch"
@@ -79,7 +80,7 @@ type Config struct {
 	// has the zero request.ListenerConfig.
 	Listeners map[string]request.ListenerConfig
 
-	// RackAware lets a consumer that names its rack read from a replica in that rack (nearest.go).
+	// RackAware lets a consumer that names its rack read from a replica in that rack.
 	RackAware bool
 	// AutoCreateTopics lets Metadata create topics that are named and do not exist.
 	AutoCreateTopics bool
@@ -138,10 +139,9 @@ type Broker struct {
 	metrics *metrics
 
 	draining    drainState
-	sessions    *sessionCache
+	fetches     *fetch.Engine
 	producerIDs producerIDs
 	missing     missingLeaders
-	refusals    refusals
 	fromImage
 	shares  *sharefetch.Engine
 	guard   *access.Guard
@@ -151,7 +151,6 @@ type Broker struct {
 	connIDs      atomic.Uint64 // starts at a random number, so that other nodes can tell this process from the one before it
 	incarnations proxy.Incarnations
 	leaderless   proxy.LeaderChanges // while one is recent, produced batches wait for the partition's next leader
-	sizes        fetchSizes
 	forwarded    *proxy.Receiver
 	txnCalls     *transactionCalls
 
@@ -214,7 +213,10 @@ func New(cfg Config) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.sessions = newSessionCache(cfg.Clock, cfg.FetchSessions, cfg.FetchSessionPartitions, b.metrics)
+	b.fetches, err = fetch.New(b.env, b.fetchConfig())
+	if err != nil {
+		return nil, err
+	}
 	b.shares = sharefetch.New(b.env, sharefetch.Config{
 		Memory: b.fetchHeld, Fetched: b.metrics.fetched, MaxWait: cfg.MaxFetchWait, SessionPartitions: cfg.FetchSessionPartitions,
 		ConfigLayers: b.configLayers, OffsetsPartition: b.offsetsPartition, Produce: b.produceOwn,
@@ -225,6 +227,19 @@ func New(cfg Config) (*Broker, error) {
 	}
 	b.connIDs.Store(binary.BigEndian.Uint64(seed[:]))
 	return b, nil
+}
+
+func (b *Broker) fetchConfig() fetch.Config {
+	cfg := fetch.Config{
+		Memory: b.fetchHeld, MemoryBytes: b.cfg.FetchHeldBytes, Fetched: b.metrics.fetched,
+		MaxWait: b.cfg.MaxFetchWait, MaxBytes: b.cfg.MaxFetchBytes,
+		Sessions: b.cfg.FetchSessions, SessionPartitions: b.cfg.FetchSessionPartitions,
+		RackAware: b.cfg.RackAware,
+	}
+	if b.cfg.Backups != nil {
+		cfg.DownloadWait = b.cfg.DownloadWait
+	}
+	return cfg
 }
 
 // Shares returns the broker's part of share groups.

@@ -162,6 +162,23 @@ func TestFetchHoldsBoundedMemory(t *testing.T) {
 	until(t, "given back", func() bool { return n.b.fetchHeld.InUse() == 0 })
 }
 
+// fetchHolding returns the answer to a fetch of maxBytes, which still holds its memory, and the size
+// of its records.
+func fetchHolding(t *testing.T, b *Broker, req *kmsg.FetchRequest, maxBytes int32) (resp request.HeldResponse, size int) {
+	t.Helper()
+	req.Version, req.MaxBytes = 12, maxBytes
+	resp = b.fetches.Fetch(t.Context(), &request.Context{Key: 1, Version: 12}, req)
+	resp.SetVersion(12)
+	got := kmsg.FetchResponse{Version: 12}
+	if err := got.ReadFrom(resp.AppendTo(nil)); err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range got.Topics[0].Partitions {
+		size += len(p.RecordBatches)
+	}
+	return resp, size
+}
+
 // A fetch of many partitions with few records holds the memory of those records, and not a buffer
 // for each partition.
 func TestFetchOfManySmallPartitionsHoldsLittle(t *testing.T) {
@@ -172,19 +189,11 @@ func TestFetchOfManySmallPartitionsHoldsLittle(t *testing.T) {
 		fillPart(t, f, topic, i, 1, 100)
 	}
 	n := f.nodes[1]
-	op := &fetchOp{b: n.b, rc: &request.Context{Version: 12}, req: fetchReq(topic, 0, offsets...), wanted: 64 << 20}
-	op.req.Version = 12
-	p, kerror := n.b.sessions.plan(op.req)
-	if kerror != nil {
-		t.Fatal(kerror)
+	resp, size := fetchHolding(t, n.b, fetchReq(topic, 0, offsets...), 64<<20)
+	if held := n.b.fetchHeld.InUse(); size < 200*100 || held > 2*fetchPooledParts<<20 {
+		t.Errorf("%d bytes of records hold %d", size, held)
 	}
-	op.plan = p
-	op.resolve()
-	op.read(t.Context())
-	if held := n.b.fetchHeld.InUse(); op.bytes < 200*100 || held > 2*fetchPooledParts<<20 {
-		t.Errorf("%d bytes of records hold %d", op.bytes, held)
-	}
-	op.free(true)
+	resp.Release()
 	if held := n.b.fetchHeld.InUse(); held != 0 {
 		t.Errorf("%d bytes were never given back", held)
 	}
@@ -514,19 +523,11 @@ func TestFetchKeepsNoBuffersOfWhatDidNotFit(t *testing.T) {
 		fillPart(t, f, topic, i, 1, 900<<10)
 	}
 	n := f.nodes[1]
-	op := &fetchOp{b: n.b, rc: &request.Context{Version: 12}, req: fetchReq(topic, 0, offsets...), wanted: 2 << 20}
-	op.req.Version = 12
-	p, kerror := n.b.sessions.plan(op.req)
-	if kerror != nil {
-		t.Fatal(kerror)
+	resp, size := fetchHolding(t, n.b, fetchReq(topic, 0, offsets...), 2<<20)
+	if held := n.b.fetchHeld.InUse(); size < 1<<20 || held > 2*request.MinFetchBytes {
+		t.Errorf("%d bytes of records hold %d", size, held)
 	}
-	op.plan = p
-	op.resolve()
-	op.read(t.Context())
-	if held := n.b.fetchHeld.InUse(); op.bytes < 1<<20 || held > 2*fetchBuffer {
-		t.Errorf("%d bytes of records hold %d", op.bytes, held)
-	}
-	op.free(true)
+	resp.Release()
 	if held := n.b.fetchHeld.InUse(); held != 0 {
 		t.Errorf("%d bytes were never given back", held)
 	}

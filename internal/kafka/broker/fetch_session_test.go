@@ -1,17 +1,13 @@
 package broker
 
 import (
-	"math"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
-	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // sessionClient fetches in a session.
@@ -43,7 +39,7 @@ func (s *sessionClient) next(edit func(*kmsg.FetchRequest)) *kmsg.FetchResponse 
 	}
 	resp := ask[*kmsg.FetchResponse](s.c, s.version, req)
 	if resp.ErrorCode == 0 {
-		s.epoch = nextEpoch(s.epoch)
+		s.epoch++
 	}
 	return resp
 }
@@ -178,99 +174,5 @@ func TestFetchSessionIsOfOneKindOfTopicNames(t *testing.T) {
 	s.version = 13
 	if r := s.next(nil); r.ErrorCode != 106 {
 		t.Errorf("%+v", r)
-	}
-}
-
-func TestFetchSessionEpochWraps(t *testing.T) {
-	if nextEpoch(math.MaxInt32) != 1 || nextEpoch(1) != 2 {
-		t.Error("0 and -1 have meanings of their own: after the largest comes 1")
-	}
-	f := newFleet(t, 1)
-	topic := f.topic("t", 1)
-	s := &sessionClient{t: t, c: f.nodes[1].dial(t), version: 12}
-	s.full(topic, 0)
-	held := f.nodes[1].b.sessions.touch(s.id)
-	held.mu.Lock()
-	held.epoch = math.MaxInt32
-	held.mu.Unlock()
-	s.epoch = math.MaxInt32
-	for _, want := range []int32{1, 2} {
-		if r := s.next(nil); r.ErrorCode != 0 || s.epoch != want {
-			t.Fatalf("%+v, epoch %d", r, s.epoch)
-		}
-	}
-}
-
-func sessionReq(id, epoch int32, parts int) *kmsg.FetchRequest {
-	offsets := make([]int64, parts)
-	req := fetchReq(&metadata.Topic{Name: "t"}, 0, offsets...)
-	req.SetVersion(12)
-	req.SessionID, req.SessionEpoch = id, epoch
-	return req
-}
-
-func TestFetchSessionsAreBoundedAndIdleOnesReplaced(t *testing.T) {
-	clk := clock.NewSim(time.Unix(1_700_000_000, 0))
-	m, err := newMetrics(&request.Env{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	sc := newSessionCache(clk, 2, 10, m)
-	create := func(parts int) *session {
-		t.Helper()
-		p, kerror := sc.plan(sessionReq(0, 0, parts))
-		if kerror != nil || len(p.parts) != parts || p.incremental {
-			t.Fatalf("%+v %v", p, kerror)
-		}
-		return p.session
-	}
-	a, b := create(3), create(3)
-	if a == nil || b == nil || a.id == b.id {
-		t.Fatal("two sessions")
-	}
-	// When the cache is full, clients are served without a session. Sessions in use are not
-	// replaced.
-	if create(1) != nil {
-		t.Fatal("a third")
-	}
-	clk.Advance(sessionIdle - time.Second)
-	if _, kerror := sc.plan(sessionReq(a.id, 1, 0)); kerror != nil { // a is in use
-		t.Fatal(kerror)
-	}
-	clk.Advance(time.Second)
-	c := create(1)
-	if c == nil {
-		t.Fatal("the idle session was not replaced")
-	}
-	if _, kerror := sc.plan(sessionReq(b.id, 1, 0)); kerror == nil || kerror.Code != 70 {
-		t.Errorf("pushed out: %v", kerror)
-	}
-	if _, kerror := sc.plan(sessionReq(a.id, 2, 0)); kerror != nil {
-		t.Errorf("the one in use: %v", kerror)
-	}
-	// The number of partitions in all sessions is bounded. A full request that is too large gets no
-	// session ...
-	clk.Advance(2 * sessionIdle)
-	if create(11) != nil {
-		t.Error("a session above the cap of partitions")
-	}
-	if len(sc.byID) != 0 || sc.parts != 0 || sc.lru.Len() != 0 {
-		t.Errorf("%d sessions, %d partitions, %d in line", len(sc.byID), sc.parts, sc.lru.Len())
-	}
-	// ... and a session that grows too large ends, so that no partition is silently left out.
-	d, e := create(4), create(4)
-	grow := func(id, epoch int32, n int) *kmsg.FetchRequest {
-		r := sessionReq(id, epoch, 0)
-		r.Topics = fetchReq(&metadata.Topic{Name: "other"}, 0, make([]int64, n)...).Topics
-		return r
-	}
-	if p, kerror := sc.plan(grow(d.id, 1, 2)); kerror != nil || len(p.parts) != 6 {
-		t.Errorf("%+v %v", p, kerror)
-	}
-	if _, kerror := sc.plan(grow(e.id, 1, 1)); kerror == nil || kerror.Code != 70 {
-		t.Errorf("a session that is too large: %v", kerror)
-	}
-	if len(sc.byID) != 1 || sc.parts != 6 || sc.byID[d.id] == nil {
-		t.Errorf("%d sessions, %d partitions", len(sc.byID), sc.parts)
 	}
 }

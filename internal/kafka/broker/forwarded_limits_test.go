@@ -277,7 +277,7 @@ func TestForwardedLongPollsLeaveRoomForOtherCalls(t *testing.T) {
 				rc := oneAddressRequest(req)
 				rc.Received = time.Now()
 				resp, _ := handleFetch(n.b, ctx, rc, req)
-				resp.(*fetchResponse).Release()
+				resp.(request.HeldResponse).Release()
 				answered.Add(1)
 			})
 		}

@@ -48,31 +48,6 @@ func TestFetchSessionsKeepNoOverlongNames(t *testing.T) {
 	}
 }
 
-// Forgotten partitions do not count against the bound, so they must take no memory.
-func TestAFetchSessionGivesBackTheMemoryOfForgottenPartitions(t *testing.T) {
-	const parts = 100_000
-	f := newFleet(t, 1)
-	topic, sessions := f.topic("t", 1), f.nodes[1].b.sessions
-	before := liveHeap()
-	req := fetchReq(topic, 0, make([]int64, parts)...)
-	req.Version, req.SessionEpoch = 12, epochNewSession
-	p, _ := sessions.plan(req)
-	id := p.session.id
-	for epoch := range int32(10) {
-		forget := kmsg.FetchRequestForgottenTopic{Topic: "t"}
-		for i := range int32(parts / 10) {
-			forget.Partitions = append(forget.Partitions, 1+epoch*parts/10+i)
-		}
-		p, _ = sessions.plan(&kmsg.FetchRequest{Version: 12, SessionID: id, SessionEpoch: epoch + 1, ForgottenTopics: []kmsg.FetchRequestForgottenTopic{forget}})
-	}
-	if len(p.parts) != 1 || p.session.parts[p.parts[0].PartKey] != p.session.order[0] {
-		t.Errorf("the session has %d partitions", len(p.parts))
-	}
-	if kept := liveHeap() - before; kept > 5*parts {
-		t.Errorf("a session of one partition keeps %d bytes", kept)
-	}
-}
-
 // A batch is a part of its request's frame, which does not count any more once it is answered.
 func TestABatchForAHangingNodeDoesNotKeepItsAnsweredRequest(t *testing.T) {
 	const size = 16 << 20

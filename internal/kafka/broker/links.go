@@ -12,7 +12,6 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/request"
-	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // Links answers the requests of Chronik's own tools about links (adminapi.LinksTag).
@@ -80,15 +79,4 @@ func GroupCoordinator(ctx context.Context, b *Broker, id string) (int32, error) 
 	err := b.ensureOffsetsTopic(ctx)
 	img := b.env.Cluster.Image()
 	return b.coordinatorNode(img, b.offsetsPartition(img, id)), err
-}
-
-// readableBy keeps the filler at a log's end from clients of the oldest version of Fetch.
-// kafka-python 2.0 fails on an answer whose only batch is empty.
-func readableBy(version int16, records []byte) []byte {
-	if version <= 4 && len(records) == record.BatchOverhead {
-		if h, _ := record.ParseHeader(records); h.IsFiller() {
-			return nil
-		}
-	}
-	return records
 }

@@ -32,7 +32,7 @@ func (b *Broker) HandleCall(ctx context.Context, from int32, method uint16, body
 		answer, err := b.handleConsole(ctx, body)
 		return holdUntilSent(ctx, b.env.Answers, answer), err
 	case proxy.MethodReadable:
-		return b.handleReadable(ctx, body)
+		return b.fetches.AnswerReadable(ctx, body)
 	case proxy.MethodJoin:
 		return b.handleJoin(ctx, body)
 	case proxy.MethodShares:

@@ -92,7 +92,7 @@ func TestAForwardedFetchLetsGoOfTheRecordsThatItCuts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer resp.(*fetchResponse).Release()
+	defer resp.(request.HeldResponse).Release()
 	until(t, "the node's answer is freed", func() bool { runtime.GC(); return whole.Value() == nil })
 }
 

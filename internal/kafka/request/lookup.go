@@ -65,3 +65,6 @@ func (p *PerImage[T]) Of(img *metadata.Image, find func() T) T {
 	}
 	return last.value
 }
+
+// ReadCommitted is the isolation level of clients that read committed records only.
+const ReadCommitted = 1

@@ -1,4 +1,4 @@
-package broker
+package fetch
 
 import (
 	"context"
@@ -124,7 +124,7 @@ func (rf *remoteFetch) add(node int32, i int) {
 func (rf *remoteFetch) askAll(ctx context.Context) {
 	// The free memory decides how much is asked for. It does not stay reserved: a node that hangs
 	// would stop all fetches, and two nodes could wait for each other's memory.
-	rf.op.b.fetchHeld.Release(rf.op.reserve(ctx))
+	rf.op.e.cfg.Memory.Release(rf.op.reserve(ctx))
 	if node, first := rf.collect(ctx, rf.nodes); first < rf.firstHeld() {
 		rf.collect(ctx, []int32{node}) // The late nodes had no records before those of this node.
 	}
@@ -137,16 +137,16 @@ func (rf *remoteFetch) askAll(ctx context.Context) {
 func (rf *remoteFetch) collect(ctx context.Context, nodes []int32) (node int32, first int) {
 	arrived, end := rf.longPoll(ctx, nodes, 0, 0)
 	defer end()
-	b, left := rf.op.b, slices.Clone(nodes)
+	e, left := rf.op.e, slices.Clone(nodes)
 	first = len(rf.op.reads)
 	for len(left) > 1 || len(left) == 1 && rf.op.holdsRemote() {
-		late, stop := clock.After(b.env.Clock, latePeer)
-		for len(left) > 0 && clock.Select(b.env.Clock, arrived, late) == 0 {
+		late, stop := clock.After(e.env.Clock, latePeer)
+		for len(left) > 0 && clock.Select(e.env.Clock, arrived, late) == 0 {
 			at := slices.Index(left, rf.takeArrived())
 			left = slices.Delete(left, at, at+1)
 		}
 		stop()
-		if len(left) == 0 || !rf.op.holdsRemote() || b.fetchHeld.Waiting() == 0 {
+		if len(left) == 0 || !rf.op.holdsRemote() || e.cfg.Memory.Waiting() == 0 {
 			continue
 		}
 		held := rf.firstHeld()
@@ -158,10 +158,10 @@ func (rf *remoteFetch) collect(ctx context.Context, nodes []int32) (node int32, 
 			has := func(n int32) bool { return slices.Contains(rf.parts[n], held) }
 			node, first = rf.nodes[slices.IndexFunc(rf.nodes, has)], held
 		}
-		b.fetchHeld.Release(int64(rf.giveUp()))
+		e.cfg.Memory.Release(int64(rf.giveUp()))
 	}
 	for range left {
-		clock.Select(b.env.Clock, arrived) // each call ends with ctx, or after its grace
+		clock.Select(e.env.Clock, arrived) // each call ends with ctx, or after its grace
 		rf.takeArrived()
 	}
 	return node, first
@@ -198,13 +198,13 @@ type peerAnswer struct {
 // longPoll sends a long poll to each node. arrived receives once for each answer, which
 // takeArrived then takes. end cancels the polls that are left, and waits until they have ended.
 func (rf *remoteFetch) longPoll(ctx context.Context, nodes []int32, wait time.Duration, minBytes int) (arrived <-chan struct{}, end func()) {
-	clk := rf.op.b.env.Clock
+	clk := rf.op.e.env.Clock
 	rf.answers = make(chan peerAnswer, len(nodes))
 	signal := make(chan struct{}, len(nodes)) // beside answers, because clock.Select takes no other type of channel
 	g := clock.Group{Clock: clk}
 	var cancels []context.CancelFunc
 	for _, node := range nodes {
-		limit := rf.op.b.sizes.limit(node, clk.Now())
+		limit := rf.op.e.sizes.limit(node, clk.Now())
 		req, may := rf.request(node, wait, minBytes, limit.bytes)
 		ctx, cancel := clock.WithTimeout(ctx, clk, wait+limit.grace)
 		cancels = append(cancels, cancel)
@@ -284,14 +284,14 @@ func (rf *remoteFetch) fitsInOrder(node int32) bool {
 }
 
 func (rf *remoteFetch) ask(ctx context.Context, may access.Permit, node int32, req *kmsg.FetchRequest, grace time.Duration) (*kmsg.FetchResponse, error) {
-	b := rf.op.b
-	began := b.env.Clock.Now()
-	answer, err := b.env.AskPeer(ctx, may, node, req)
-	took := b.env.Clock.Now().Sub(began)
+	e := rf.op.e
+	began := e.env.Clock.Now()
+	answer, err := e.env.AskPeer(ctx, may, node, req)
+	took := e.env.Clock.Now().Sub(began)
 	if err != nil {
 		// The client may give up before request.RemoteGrace is over.
 		if took >= time.Duration(req.MaxWaitMillis)*time.Millisecond+request.RemoteGrace/2 {
-			b.sizes.late(node, int(req.MaxBytes), grace, began.Add(took))
+			e.sizes.late(node, int(req.MaxBytes), grace, began.Add(took))
 		}
 		return nil, err
 	}
@@ -302,7 +302,7 @@ func (rf *remoteFetch) ask(ctx context.Context, may access.Permit, node int32, r
 				got += len(t.Partitions[i].RecordBatches)
 			}
 		}
-		b.sizes.quick(node, got)
+		e.sizes.quick(node, got)
 	}
 	return resp, nil
 }
@@ -357,7 +357,7 @@ func (rf *remoteFetch) hold(node int32) {
 		}
 		size += len(op.reads[i].res.Records)
 	}
-	free := int(op.b.fetchHeld.AcquireFree(int64(size)))
+	free := int(op.e.cfg.Memory.AcquireFree(int64(size)))
 	if free < size && at < rf.firstHeld() {
 		free += rf.giveUp()
 	}
@@ -375,7 +375,7 @@ func (rf *remoteFetch) hold(node int32) {
 		r.held = len(r.res.Records)
 		free -= r.held
 	}
-	op.b.fetchHeld.Release(int64(free)) // negative for a first batch that did not fit
+	op.e.cfg.Memory.Release(int64(free)) // negative for a first batch that did not fit
 }
 
 // fitRemote cuts the records of another node to the rest of the response's limit. Each node was

@@ -1,4 +1,4 @@
-package broker
+package fetch
 
 import (
 	"bytes"
@@ -36,7 +36,7 @@ const fetchPooledParts = 4
 func (op *fetchOp) hold(r *fetchRead, records []byte) []byte {
 	if r.buf != nil {
 		op.buffers++
-		if n := len(records); n < cap(*r.buf)/2 && (op.buffers > fetchPooledParts || op.b.fetchHeld.Waiting() > 0) {
+		if n := len(records); n < cap(*r.buf)/2 && (op.buffers > fetchPooledParts || op.e.cfg.Memory.Waiting() > 0) {
 			records = append(make([]byte, 0, n), records...)
 			fetchBuffers.Put(r.buf)
 			r.buf = nil
@@ -51,7 +51,7 @@ func (op *fetchOp) hold(r *fetchRead, records []byte) []byte {
 	default:
 		r.held = cap(records)
 	}
-	op.b.fetchHeld.Add(int64(r.held))
+	op.e.cfg.Memory.Add(int64(r.held))
 	return records
 }
 
@@ -82,7 +82,7 @@ func (op *fetchOp) drop(r *fetchRead) {
 	if r.res.Span.File != nil {
 		r.res.Span.Release()
 	}
-	op.b.fetchHeld.Release(int64(r.held))
+	op.e.cfg.Memory.Release(int64(r.held))
 	r.held = 0
 	if r.buf != nil {
 		fetchBuffers.Put(r.buf)
@@ -192,4 +192,96 @@ func splice(buf []byte, large []payload.Part, flexible bool) []payload.Part {
 // were taken. Unknown tagged fields are not counted.
 func (f *fetchResponse) encodedBound() int {
 	return f.bytes + 128*f.parts + 300*len(f.Topics) + 600*len(f.Brokers) + 64
+}
+
+// respond fills the response: with every partition, or in an incremental fetch with those that have
+// changed.
+func (op *fetchOp) respond(resp *fetchResponse) {
+	resp.op = op
+	if op.plan.session != nil {
+		resp.SessionID = op.plan.session.id
+	}
+	nodes := request.NodeSet{Image: op.e.env.Cluster.Image(), Mode: op.rc.Mode}
+	topics := map[request.PartKey]int{}
+	fetched := 0
+	for i := range op.reads {
+		r := &op.reads[i]
+		if op.plan.incremental && !r.changed() {
+			continue
+		}
+		k := r.part.PartKey
+		k.Index = 0
+		at, ok := topics[k]
+		if !ok {
+			at = len(resp.Topics)
+			topics[k] = at
+			t := kmsg.NewFetchResponseTopic()
+			t.Topic, t.TopicID = k.Topic, k.ID
+			resp.Topics = append(resp.Topics, t)
+		}
+		out := kmsg.NewFetchResponseTopicPartition()
+		op.fill(&out, r, &nodes)
+		if r.res.Span.File != nil {
+			resp.spans = append(resp.spans, spanAt{at, len(resp.Topics[at].Partitions), &r.res.Span})
+		}
+		if n := r.size(); n > 0 {
+			fetched += n
+			if r.local != nil { // else the node that has read it counts it
+				r.local.NoteFetched(n)
+			}
+		}
+		resp.Topics[at].Partitions = append(resp.Topics[at].Partitions, out)
+		resp.bytes += len(out.RecordBatches) + abortedBytes*len(out.AbortedTransactions)
+		resp.parts++
+	}
+	for _, n := range nodes.Nodes {
+		b, at := kmsg.NewFetchResponseBroker(), nodes.At(n)
+		b.NodeID, b.Host, b.Port, b.Rack = n.ID, at.Host, at.Port, request.RackOf(n)
+		resp.Brokers = append(resp.Brokers, b)
+	}
+	if op.plan.session != nil {
+		op.plan.session.answered(op.reads)
+	}
+	op.e.cfg.Fetched.Add(float64(fetched))
+}
+
+// abortedBytes is the size of an aborted transaction in an answer.
+const abortedBytes = 17
+
+// changed says whether an incremental response must include the partition.
+func (r *fetchRead) changed() bool {
+	return r.err != nil || r.size() > 0 || r.res.Diverging != nil || r.prefer >= 0 ||
+		r.res.HighWatermark != r.part.hw || r.res.LogStart != r.part.logStart
+}
+
+func (op *fetchOp) fill(out *kmsg.FetchResponseTopicPartition, r *fetchRead, nodes *request.NodeSet) {
+	out.Partition = r.part.Index
+	out.RecordBatches = []byte{} // null is allowed, but some clients fail on it
+	if op.committed || r.err != nil && (r.topic == nil || r.refused) {
+		out.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
+	}
+	if r.err != nil {
+		op.e.env.CountRefusal(op.rc.Key, r.err)
+		out.ErrorCode = request.KnownError(r.err, op.rc).Code
+		out.HighWatermark, out.LastStableOffset, out.LogStartOffset = -1, -1, -1
+		if op.rc.Version >= 16 && nodes.Add(r.leader.Node) {
+			out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = r.leader.Node, r.leader.Epoch
+		}
+		out.PreferredReadReplica = op.wayBack(r)
+		return
+	}
+	out.HighWatermark, out.LastStableOffset, out.LogStartOffset = r.res.HighWatermark, r.res.LastStable, r.res.LogStart
+	out.PreferredReadReplica = r.prefer
+	for _, a := range r.res.Aborted {
+		out.AbortedTransactions = append(out.AbortedTransactions, kmsg.FetchResponseTopicPartitionAbortedTransaction{ProducerID: a.ProducerID, FirstOffset: a.First})
+	}
+	switch {
+	case r.res.Span.File != nil:
+		out.RecordBatches = spliceMark
+	case len(r.res.Records) > 0:
+		out.RecordBatches = r.res.Records
+	}
+	if d := r.res.Diverging; d != nil {
+		out.DivergingEpoch.Epoch, out.DivergingEpoch.EndOffset = d.Epoch, d.EndOffset
+	}
 }

@@ -1,4 +1,4 @@
-package broker
+package fetch
 
 import (
 	"context"
@@ -76,22 +76,22 @@ func (f *refusals) add(k refusalKey, now time.Time) {
 }
 
 // inRack says whether this node is in a client's rack.
-func (b *Broker) inRack(rack string) bool {
+func (e *Engine) inRack(rack string) bool {
 	if rack == "" {
 		return false
 	}
-	n := b.env.Cluster.Image().Nodes[b.env.Cluster.NodeID()]
+	n := e.env.Cluster.Image().Nodes[e.env.Cluster.NodeID()]
 	return n != nil && n.Rack == rack
 }
 
 // findNearest finds for each partition that this node leads the follower that the client should
 // read from.
 func (op *fetchOp) findNearest(ctx context.Context) {
-	b := op.b
-	if !b.cfg.RackAware || op.req.Rack == "" || op.nearby || op.rc.Mode.OneAddress || op.rc.FromPeer {
+	e := op.e
+	if !e.cfg.RackAware || op.req.Rack == "" || op.nearby || op.rc.Mode.OneAddress || op.rc.FromPeer {
 		return
 	}
-	img, now := b.env.Cluster.Image(), b.env.Clock.Now()
+	img, now := e.env.Cluster.Image(), e.env.Clock.Now()
 	var nodes []int32
 	asked := map[int32][]int{} // node -> indices of op.reads
 	for i := range op.reads {
@@ -102,7 +102,7 @@ func (op *fetchOp) findNearest(ctx context.Context) {
 		if hw := r.local.HighWatermark(); r.part.offset < r.local.LogStart() || r.part.offset > hw {
 			continue // this node answers with the error
 		}
-		if node := b.nearReplica(img, r, op.rc.Mode, op.req.Rack, now); node >= 0 && len(asked[node]) < proxy.MaxReadable {
+		if node := e.nearReplica(img, r, op.rc.Mode, op.req.Rack, now); node >= 0 && len(asked[node]) < proxy.MaxReadable {
 			if asked[node] == nil {
 				nodes = append(nodes, node)
 			}
@@ -112,9 +112,9 @@ func (op *fetchOp) findNearest(ctx context.Context) {
 	if len(nodes) == 0 {
 		return
 	}
-	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, readableTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, e.env.Clock, readableTimeout)
 	defer cancel()
-	g := clock.Group{Clock: b.env.Clock}
+	g := clock.Group{Clock: e.env.Clock}
 	for _, node := range nodes {
 		g.Go(func() { op.askReadable(ctx, node, asked[node]) })
 	}
@@ -123,8 +123,8 @@ func (op *fetchOp) findNearest(ctx context.Context) {
 
 // nearReplica returns a node in the rack with a replica of a partition that this node leads, -1 if
 // there is none to ask. The node must have the client's listener.
-func (b *Broker) nearReplica(img *metadata.Image, r *fetchRead, mode request.ListenerConfig, rack string, now time.Time) int32 {
-	if leader, _ := b.env.Cluster.Leader(r.raftGroup); leader != b.env.Cluster.NodeID() || r.topic == nil {
+func (e *Engine) nearReplica(img *metadata.Image, r *fetchRead, mode request.ListenerConfig, rack string, now time.Time) int32 {
+	if leader, _ := e.env.Cluster.Leader(r.raftGroup); leader != e.env.Cluster.NodeID() || r.topic == nil {
 		return -1
 	}
 	p := r.topic.Partitions[r.part.Index]
@@ -132,8 +132,8 @@ func (b *Broker) nearReplica(img *metadata.Image, r *fetchRead, mode request.Lis
 	near := slices.DeleteFunc(p.Nodes(), func(id int32) bool {
 		n := img.Nodes[id]
 		_, reachable := mode.Endpoint(n)
-		return !reachable || n.Rack != rack || !b.env.Cluster.Live(id) || slices.Contains(adding, id) || slices.Contains(removing, id) ||
-			b.refusals.has(refusalKey{id, r.raftGroup}, now)
+		return !reachable || n.Rack != rack || !e.env.Cluster.Live(id) || slices.Contains(adding, id) || slices.Contains(removing, id) ||
+			e.refusals.has(refusalKey{id, r.raftGroup}, now)
 	})
 	if len(near) == 0 {
 		return -1
@@ -143,20 +143,20 @@ func (b *Broker) nearReplica(img *metadata.Image, r *fetchRead, mode request.Lis
 
 // askReadable asks a node whether it can serve these partitions.
 func (op *fetchOp) askReadable(ctx context.Context, node int32, reads []int) {
-	b := op.b
+	e := op.e
 	replicas := make([]proxy.Readable, len(reads))
 	for i, at := range reads {
 		r := &op.reads[at]
 		replicas[i] = proxy.Readable{RaftGroup: r.raftGroup, HighWatermark: r.local.HighWatermark()}
 	}
-	starts, err := proxy.AskReadable(ctx, b.env.Forwarder, node, replicas)
+	starts, err := proxy.AskReadable(ctx, e.env.Forwarder, node, replicas)
 	if err != nil {
-		b.env.Logger.Debug("consumers are not sent to a node in their rack", "node", node, "error", err)
+		e.env.Logger.Debug("consumers are not sent to a node in their rack", "node", node, "error", err)
 	}
 	for i, at := range reads {
 		r := &op.reads[at]
 		if err != nil || starts[i] < 0 || starts[i] > r.part.offset {
-			b.refusals.add(refusalKey{node, r.raftGroup}, b.env.Clock.Now())
+			e.refusals.add(refusalKey{node, r.raftGroup}, e.env.Clock.Now())
 			continue
 		}
 		r.prefer = node
@@ -177,39 +177,39 @@ func (op *fetchOp) wayBack(r *fetchRead) int32 {
 	if r.err != kerr.NotLeaderForPartition && !damaged {
 		return -1
 	}
-	leader := op.b.env.OtherLeader(op.b.env.Cluster.Image(), op.rc.Mode, r.raftGroup)
+	leader := op.e.env.OtherLeader(op.e.env.Cluster.Image(), op.rc.Mode, r.raftGroup)
 	if r.part.currentEpoch != leader.Epoch {
 		return -1
 	}
 	return leader.Node
 }
 
-// handleReadable answers proxy.AskReadable.
-func (b *Broker) handleReadable(ctx context.Context, body []byte) ([]byte, error) {
+// AnswerReadable answers proxy.AskReadable.
+func (e *Engine) AnswerReadable(ctx context.Context, body []byte) ([]byte, error) {
 	replicas, err := proxy.DecodeReadable(body)
 	if err != nil {
 		return nil, err
 	}
-	if b.guard.Outdated() {
-		if err := b.guard.AwaitCurrent(ctx); err != nil {
+	if e.env.Guard.Outdated() {
+		if err := e.env.Guard.AwaitCurrent(ctx); err != nil {
 			return nil, err
 		}
 	}
-	poll := b.env.Partitions.NewPoll()
+	poll := e.env.Partitions.NewPoll()
 	defer poll.Cancel()
-	expired, stop := clock.After(b.env.Clock, catchUpTimeout)
+	expired, stop := clock.After(e.env.Clock, catchUpTimeout)
 	defer stop()
 	late := false
 	starts := make([]int64, len(replicas))
 	for i, want := range replicas {
 		starts[i] = -1
-		p, ok := b.env.Partitions.Replica(want.RaftGroup)
-		if !ok || !keepsUp(b.env.Cluster, want.RaftGroup) {
+		p, ok := e.env.Partitions.Replica(want.RaftGroup)
+		if !ok || !keepsUp(e.env.Cluster, want.RaftGroup) {
 			continue
 		}
 		for !late && sound(p) && p.HighWatermark() < want.HighWatermark { // sound, because a closing replica ends each wait at once
 			poll.Wait(p, want.HighWatermark-1, false)
-			late = clock.Select(b.env.Clock, poll.C(), expired, ctx.Done()) != 0
+			late = clock.Select(e.env.Clock, poll.C(), expired, ctx.Done()) != 0
 		}
 		if p.HighWatermark() < want.HighWatermark {
 			continue
@@ -230,10 +230,10 @@ func sound(p request.Partition) bool {
 
 // serves says whether this node's replica, a follower, can answer a fetch from an offset instead of
 // the leader.
-func (b *Broker) serves(p *metadata.Partition, local request.Partition, offset int64) bool {
-	self := b.env.Cluster.NodeID()
+func (e *Engine) serves(p *metadata.Partition, local request.Partition, offset int64) bool {
+	self := e.env.Cluster.NodeID()
 	adding, _ := p.Moves()
-	return offset >= local.LogStart() && offset <= local.HighWatermark() && !slices.Contains(adding, self) && keepsUp(b.env.Cluster, p.Group) && sound(local)
+	return offset >= local.LogStart() && offset <= local.HighWatermark() && !slices.Contains(adding, self) && keepsUp(e.env.Cluster, p.Group) && sound(local)
 }
 
 // keepsUp says whether this node's replica, a follower, gets new records without delay. A replica

@@ -1,4 +1,4 @@
-package broker
+package fetch
 
 import (
 	"container/list"
@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -72,9 +73,9 @@ type session struct {
 // sessionCache bounds the number of sessions and of their partitions. A client that exceeds it is
 // served without a session, and so is one that names a topic longer than capacity.MaxKeptName.
 type sessionCache struct {
-	clk                   clock.Clock
-	maxSessions, maxParts int
-	metrics               *metrics
+	clk                       clock.Clock
+	maxSessions, maxParts     int
+	sessionsGauge, partsGauge prometheus.Gauge
 
 	mu    sync.Mutex
 	byID  map[int32]*session
@@ -82,8 +83,15 @@ type sessionCache struct {
 	parts int
 }
 
-func newSessionCache(clk clock.Clock, sessions, parts int, m *metrics) *sessionCache {
-	return &sessionCache{clk: clk, maxSessions: sessions, maxParts: parts, metrics: m, byID: map[int32]*session{}}
+func newSessionCache(clk clock.Clock, sessions, parts int) *sessionCache {
+	gauge := func(name, help string) prometheus.Gauge {
+		return prometheus.NewGauge(prometheus.GaugeOpts(request.MetricOpts(name, help)))
+	}
+	return &sessionCache{
+		clk: clk, maxSessions: sessions, maxParts: parts, byID: map[int32]*session{},
+		sessionsGauge: gauge("fetch_sessions", "Fetch sessions held."),
+		partsGauge:    gauge("fetch_session_partitions", "Partitions of all fetch sessions."),
+	}
 }
 
 // plan lists the partitions that one fetch should read.
@@ -357,6 +365,6 @@ func (sc *sessionCache) dropLocked(s *session) {
 }
 
 func (sc *sessionCache) gauge() {
-	sc.metrics.sessions.Set(float64(len(sc.byID)))
-	sc.metrics.sessionPartitions.Set(float64(sc.parts))
+	sc.sessionsGauge.Set(float64(len(sc.byID)))
+	sc.partsGauge.Set(float64(sc.parts))
 }

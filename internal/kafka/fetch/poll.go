@@ -1,4 +1,4 @@
-package broker
+package fetch
 
 import (
 	"context"
@@ -32,8 +32,8 @@ import (
 
 // run reads until there is something to answer, and waits before it reads again.
 func (op *fetchOp) run(ctx context.Context) {
-	b, clk := op.b, op.b.env.Clock
-	wait := min(time.Duration(max(op.req.MaxWaitMillis, 0))*time.Millisecond, b.cfg.MaxFetchWait)
+	e, clk := op.e, op.e.env.Clock
+	wait := min(time.Duration(max(op.req.MaxWaitMillis, 0))*time.Millisecond, e.cfg.MaxWait)
 	op.resolve()
 	op.findNearest(ctx)
 	if op.remote != nil {
@@ -41,13 +41,13 @@ func (op *fetchOp) run(ctx context.Context) {
 	}
 	op.read(ctx)
 	if op.awaitsBucket() {
-		wait = min(max(wait, b.cfg.DownloadWait()), b.cfg.MaxFetchWait)
+		wait = min(max(wait, e.cfg.DownloadWait()), e.cfg.MaxWait)
 		defer op.refuseLate()
 	}
 	if op.enough() || wait <= 0 {
 		return
 	}
-	poll := b.env.Partitions.NewPoll()
+	poll := e.env.Partitions.NewPoll()
 	defer poll.Cancel()
 	until := op.rc.Received.Add(wait)
 	endSoon := func() {
@@ -58,10 +58,10 @@ func (op *fetchOp) run(ctx context.Context) {
 	var remote <-chan struct{}
 	switch {
 	case op.remote == nil:
-	case !b.env.Polls.TryAcquire():
+	case !e.env.Polls.TryAcquire():
 		endSoon() // the client's next fetch asks the other nodes again
 	default:
-		defer b.env.Polls.Release()
+		defer e.env.Polls.Release()
 		var end func()
 		remote, end = op.remote.longPoll(ctx, op.remote.nodes, wait, max(op.minBytes, 1))
 		defer end()
@@ -79,7 +79,7 @@ func (op *fetchOp) run(ctx context.Context) {
 		}
 		last := false
 		expired, stop := clock.After(clk, until.Sub(clk.Now()))
-		switch clock.Select(clk, poll.C(), remote, expired, b.env.Draining, ctx.Done(), op.downloaded) {
+		switch clock.Select(clk, poll.C(), remote, expired, e.env.Draining, ctx.Done(), op.downloaded) {
 		case 0, 5: // a partition has changed, or its records have come from the bucket
 		case 1: // another node has answered
 			op.remote.takeArrived()
@@ -104,7 +104,7 @@ func (op *fetchOp) enough() bool {
 
 // awaitsBucket reports whether a client's fetch has no records, and some are on their way.
 func (op *fetchOp) awaitsBucket() bool {
-	if op.b.cfg.Backups == nil || op.bytes > 0 || op.starved || op.urgent || op.rc.FromPeer {
+	if op.e.cfg.DownloadWait == nil || op.bytes > 0 || op.starved || op.urgent || op.rc.FromPeer {
 		return false
 	}
 	for i := range op.reads {

@@ -1,0 +1,16 @@
+// Package fetch answers Fetch requests. An Engine owns a node's fetch sessions, and what the node has
+// learnt about the replicas and links of others.
+//
+// A fetch takes no Raft step. It travels through the package in these steps:
+//
+//  1. The request and its session give the list of partitions (session.go).
+//  2. Each partition is checked against the client's permissions, and gets the replica that answers
+//     for it (read.go). A consumer in another rack may be sent to a follower (nearest.go).
+//  3. In one-address mode, other nodes are asked for the partitions that this node can't serve
+//     (remote.go).
+//  4. The fetch reserves memory, and reads the local partitions.
+//  5. If that is not enough, it waits for a change, checks the permissions again, and reads again
+//     (poll.go).
+//  6. The response refers to the buffers and files that have the records, and holds them until it has
+//     been sent (response.go).
+package fetch

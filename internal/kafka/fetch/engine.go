@@ -1,0 +1,72 @@
+package fetch
+
+import (
+	"context"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth/quota"
+	"github.com/chronik-go/chronik/internal/kafka/capacity"
+	"github.com/chronik-go/chronik/internal/kafka/request"
+)
+
+// Config configures an Engine.
+type Config struct {
+	// Memory bounds the bytes of records that have been read and not been sent, to MemoryBytes.
+	// Fetched counts those that are sent. Both are shared with ShareFetch.
+	Memory      *capacity.Limit
+	MemoryBytes int
+	Fetched     prometheus.Counter
+	// MaxWait bounds a long poll, and MaxBytes one response, even if the client asks for more.
+	MaxWait  time.Duration
+	MaxBytes int
+	// Sessions bounds the number of fetch sessions, and SessionPartitions that of the partitions in
+	// all of them together.
+	Sessions, SessionPartitions int
+	// RackAware lets a consumer that names its rack read from a replica in that rack.
+	RackAware bool
+	// DownloadWait returns remote.fetch.max.wait.ms. It is nil for a node without a bucket.
+	DownloadWait func() time.Duration
+}
+
+// Engine answers the fetches of a node. It is safe for concurrent use.
+type Engine struct {
+	env      *request.Env
+	cfg      Config
+	sessions *sessionCache
+	refusals refusals
+	sizes    fetchSizes
+}
+
+// New returns an Engine, and registers its metrics.
+func New(env *request.Env, cfg Config) (*Engine, error) {
+	sessions := newSessionCache(env.Clock, cfg.Sessions, cfg.SessionPartitions)
+	if err := env.Register(sessions.sessionsGauge, sessions.partsGauge); err != nil {
+		return nil, err
+	}
+	return &Engine{env: env, cfg: cfg, sessions: sessions}, nil
+}
+
+// Fetch answers a request of a client or of another node. It may wait for as long as the request
+// allows. The caller must release the response.
+func (e *Engine) Fetch(ctx context.Context, rc *request.Context, req *kmsg.FetchRequest) request.HeldResponse {
+	resp := &fetchResponse{FetchResponse: kmsg.NewPtrFetchResponse()}
+	p, kerror := e.sessions.plan(req)
+	if kerror != nil {
+		e.env.CountRefusal(rc.Key, kerror)
+		resp.ErrorCode = kerror.Code
+		return resp
+	}
+	op := &fetchOp{e: e, rc: rc, req: req, plan: p, committed: req.IsolationLevel == request.ReadCommitted}
+	op.wanted = min(max(int(req.MaxBytes), 0), e.cfg.MaxBytes, max(e.cfg.MemoryBytes/fetchShare, request.MinFetchBytes))
+	op.wanted, op.spent = rc.Quota.FetchAllowance(op.wanted)
+	op.maxBytes = op.wanted
+	op.minBytes = min(int(req.MinBytes), op.maxBytes)
+	op.nearby = e.inRack(req.Rack)
+	op.run(ctx)
+	rc.Quota.Spend(quota.FetchRate, float64(op.bytes))
+	op.respond(resp)
+	return resp
+}

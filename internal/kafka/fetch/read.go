@@ -1,0 +1,337 @@
+package fetch
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/gossip"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// fetchRead is the result of reading one partition.
+type fetchRead struct {
+	part      *fetchPart
+	local     request.Partition // nil if this node does not answer for the partition
+	may       access.Permit     // the client may read it
+	topic     *metadata.Topic
+	raftGroup uint64
+	gone      bool // the topic or the partition does not exist, or the client may not read it
+	refused   bool // the client may not read it
+	err       *kerr.Error
+	leader    proxy.Leader // to name with err
+	prefer    int32        // the node that the client should read from, -1 for this one
+	res       partition.FetchResult
+	buf       *[]byte // the pooled buffer that has res.Records
+	held      int     // bytes held of Config.Memory
+}
+
+// fetchOp is one fetch in progress.
+type fetchOp struct {
+	e        *Engine
+	rc       *request.Context
+	req      *kmsg.FetchRequest
+	plan     *plan
+	reads    []fetchRead
+	remote   *remoteFetch // the partitions that other nodes must read, in one-address mode; nil if there are none
+	wanted   int          // the most bytes that the client and the configuration allow
+	maxBytes int          // the same, or less if memory is short
+	minBytes int
+	nearby   bool // the client names this node's rack
+	// committed: the client reads committed records only (isolation.level). It gets them up to the
+	// last stable offset, with the list of aborted transactions, whose records it leaves out
+	// itself.
+	committed bool
+	spent     bool // the client has used up its quota
+
+	// Results of the last read.
+	bytes   int
+	buffers int  // taken from the pool
+	starved bool // there was no memory for records
+	more    bool // there are records that were left out
+	urgent  bool // the client must be told something at once
+	repeats bool // there are errors that the client has been told of before
+
+	// downloaded receives when records have come from the bucket. It is nil until some are missed.
+	downloaded chan struct{}
+}
+
+// fetchShare is the part of all memory that one fetch may hold: a quarter.
+const fetchShare = 4
+
+// resolve finds the replicas of the partitions.
+func (op *fetchOp) resolve() {
+	img := op.e.env.Cluster.Image()
+	op.reads = make([]fetchRead, len(op.plan.parts))
+	for i := range op.reads {
+		r := &op.reads[i]
+		r.part = &op.plan.parts[i]
+		r.leader, r.prefer = proxy.NoLeader, -1
+		byID := op.req.Version >= 13
+		t, kerror := request.FindTopic(img, byID, r.part.Topic, r.part.ID)
+		r.topic = t
+		if op.refuse(r); r.refused {
+			continue
+		}
+		if kerror != nil {
+			r.err, r.gone = kerror, true
+			continue
+		}
+		p, kerror := request.FindPartition(t, r.part.Index)
+		if kerror != nil {
+			r.err, r.gone, r.topic = kerror, true, nil
+			continue
+		}
+		r.raftGroup = p.Group
+		local, ok := op.e.env.Partitions.Replica(p.Group)
+		if node, _ := op.e.env.Elsewhere(op.rc, p.Group); node >= 0 && !(ok && op.e.serves(p, local, r.part.offset)) {
+			if op.remote == nil {
+				op.remote = &remoteFetch{op: op}
+			}
+			op.remote.add(node, i)
+			continue
+		}
+		if ok {
+			r.local = local
+			continue
+		}
+		r.err, r.leader = kerr.NotLeaderForPartition, op.e.env.OtherLeader(img, op.rc.Mode, p.Group)
+	}
+}
+
+// refuse withholds a partition that the client may not read. A topic that does not exist is refused
+// by its name, as one that exists.
+func (op *fetchOp) refuse(r *fetchRead) {
+	name := r.part.Topic
+	if r.topic != nil {
+		name = r.topic.Name
+	}
+	if r.topic == nil && op.req.Version >= 13 {
+		return // no topic has that id, and nothing is read
+	}
+	if r.may = op.e.env.Guard.Permit(op.rc.Subject, auth.Read, auth.Topic, name); r.may.Given() {
+		return
+	}
+	op.exclude(r, kerr.TopicAuthorizationFailed)
+}
+
+// exclude answers a partition with an error, and does not read it again.
+func (op *fetchOp) exclude(r *fetchRead, why *kerr.Error) {
+	op.drop(r)
+	r.refused, r.gone, r.local = true, true, nil
+	r.err, r.res = why, partition.FetchResult{HighWatermark: -1, LastStable: -1, LogStart: -1}
+}
+
+// checkAgain refuses the partitions that the client may not read any more, because its user was
+// deleted or the ACLs have changed during the wait. If this node can't know that, it answers
+// without records, and the client looks for the leaders again.
+func (op *fetchOp) checkAgain(ctx context.Context) {
+	if op.rc.FromPeer {
+		return
+	}
+	excludeAll := func(why *kerr.Error) {
+		for i := range op.reads {
+			if r := &op.reads[i]; !r.gone {
+				op.exclude(r, why)
+			}
+		}
+	}
+	switch {
+	case (access.Enforced(op.e.env.Guard.Policy()) || op.rc.Who != nil && op.rc.Who.HasAccount()) && op.e.env.Guard.AwaitCurrent(ctx) != nil:
+		excludeAll(kerr.NotLeaderForPartition)
+		return
+	case op.e.env.Guard.LoggedOut(op.rc.Who):
+		excludeAll(kerr.TopicAuthorizationFailed) // the next request ends the connection
+		return
+	}
+	if p := op.e.env.Guard.Policy(); p != op.rc.Policy {
+		op.rc.Policy = p
+		for i := range op.reads {
+			if r := &op.reads[i]; !r.gone {
+				op.refuse(r)
+			}
+		}
+	}
+}
+
+// read reads every local partition, again if it has read them before, and takes the answers of
+// other nodes.
+func (op *fetchOp) read(ctx context.Context) {
+	op.free(false)
+	op.checkAgain(ctx)
+	op.bytes, op.buffers, op.more = 0, 0, false
+	// This memory is reserved during the read only. The records that were read are counted by hold.
+	defer op.e.cfg.Memory.Release(op.reserve(ctx))
+	began := op.rc.Quota.Begin()
+	var confirmBy time.Time
+	for i := range op.reads {
+		r := &op.reads[i]
+		if r.refused {
+			continue
+		}
+		if r.local != nil {
+			op.readLocal(r)
+			op.confirmRange(ctx, r, &confirmBy)
+		} else {
+			op.fitRemote(r)
+		}
+		op.more = op.more || r.res.More
+		op.bytes += r.size()
+	}
+	op.rc.Quota.Work(began)
+	op.judge()
+}
+
+// reserve waits for memory, sets maxBytes or starved, and returns the bytes to release. A fetch
+// that holds records of other nodes does not wait, because such fetches would wait for each other.
+func (op *fetchOp) reserve(ctx context.Context) int64 {
+	held := op.e.cfg.Memory
+	switch {
+	case op.holdsRemote():
+		held.Add(request.MinFetchBytes)
+	case op.starved, op.spent, !held.Acquire(ctx, request.MinFetchBytes, request.FetchMemoryTimeout, op.e.env.Draining):
+		op.starved = true
+		return 0
+	}
+	extra := held.AcquireUpTo(min(int64(op.wanted), op.partsBytes()) - request.MinFetchBytes)
+	op.maxBytes = min(op.wanted, request.MinFetchBytes+int(extra))
+	return request.MinFetchBytes + extra
+}
+
+// partsBytes returns how much the client wants at most from all partitions together.
+func (op *fetchOp) partsBytes() (n int64) {
+	for i := range op.reads {
+		n += int64(max(op.reads[i].part.maxBytes, 0))
+	}
+	return n
+}
+
+// readLocal reads one partition. The first batch of a response is complete even if it exceeds the
+// limits (KIP-74), so that every client makes progress. No later batch exceeds the limit of its
+// partition or of the response. If the next batch of a partition would, only that partition is left
+// out.
+func (op *fetchOp) readLocal(r *fetchRead) {
+	r.err, r.leader = nil, proxy.NoLeader
+	end := r.local.Readable(op.committed)
+	req := partition.FetchRequest{
+		Offset: r.part.offset, CurrentLeaderEpoch: r.part.currentEpoch, LastFetchedEpoch: r.part.lastFetchedEpoch,
+		MaxBytes: max(min(int(r.part.maxBytes), op.maxBytes-op.bytes), 0), Exact: op.bytes > 0, Follower: op.mayFollow(r.raftGroup),
+		Span: !op.rc.FromPeer, Committed: op.committed,
+	}
+	withoutRecords := op.starved || r.prefer >= 0 || req.Exact && req.MaxBytes < record.BatchOverhead
+	switch {
+	case withoutRecords:
+		// The client still learns of the high watermark and of errors.
+		req.Offset, req.LastFetchedEpoch, req.Span = max(end, r.local.LogStart()), -1, false
+	case end > r.part.offset:
+		r.buf = fetchBuffers.Get().(*[]byte)
+		req.Buf = (*r.buf)[:0]
+	}
+	res, err := r.local.Fetch(req)
+	if coming, ok := errors.AsType[*objformat.Coming](err); ok {
+		if op.downloaded == nil {
+			op.downloaded = make(chan struct{}, 1)
+		}
+		coming.Notify(op.downloaded)
+		err = nil
+	}
+	if res.Span.File != nil {
+		op.drop(r)
+		r.res = res
+		return
+	}
+	if withoutRecords {
+		res.Records, res.More = nil, r.prefer < 0 && end > r.part.offset
+	}
+	res.Records = readableBy(op.req.Version, res.Records)
+	res.Records = op.hold(r, res.Records)
+	if len(res.Records) == 0 {
+		op.drop(r)
+	}
+	if err != nil {
+		op.failed(r, err)
+		return
+	}
+	r.res = res
+}
+
+// confirmRange makes sure that this replica leads before a client gets OFFSET_OUT_OF_RANGE for an
+// offset beyond the end of the log, because consumers reset their position then. An isolated
+// replica may still believe that it leads, and lack the new leader's records. An offset before
+// the log start is confirmed if the log may be a deleted topic's. The first wait sets deadline.
+func (op *fetchOp) confirmRange(ctx context.Context, r *fetchRead, deadline *time.Time) {
+	if r.err != kerr.OffsetOutOfRange || r.part.offset < r.local.LogStart() && !op.rc.MayReachDeleted() {
+		return
+	}
+	now := op.e.env.Clock.Now()
+	if deadline.IsZero() {
+		*deadline = now.Add(request.ConfirmTimeout)
+	}
+	ctx, cancel := clock.WithTimeout(ctx, op.e.env.Clock, deadline.Sub(now))
+	defer cancel()
+	if r.local.Confirm(ctx) != nil {
+		r.err, r.leader = kerr.NotLeaderForPartition, op.e.currentLeader(op.rc.Mode, r.raftGroup)
+		return
+	}
+	op.readLocal(r)
+}
+
+// failed records why a partition could not be read.
+func (op *fetchOp) failed(r *fetchRead, err error) {
+	r.res, r.prefer = partition.FetchResult{HighWatermark: -1, LastStable: -1, LogStart: -1}, -1
+	// The partitions of a deleted topic are closed before they are removed.
+	if _, kerror := request.FindTopic(op.e.env.Cluster.Image(), op.req.Version >= 13, r.part.Topic, r.part.ID); kerror != nil {
+		r.err = kerror
+		return
+	}
+	r.err = request.FetchError(err)
+	if r.err == kerr.NotLeaderForPartition || r.err == kerr.FencedLeaderEpoch {
+		r.leader = op.e.currentLeader(op.rc.Mode, r.raftGroup)
+	}
+}
+
+// mayFollow says whether the replica on this node answers although it does not lead. A replica that
+// does not keep up sends the consumers of its rack back to the leader: they would get nothing here.
+func (op *fetchOp) mayFollow(raftGroup uint64) bool {
+	cluster := op.e.env.Cluster
+	node, epoch := cluster.Leader(raftGroup)
+	if node < 0 || node == cluster.NodeID() {
+		return false
+	}
+	return op.rc.Mode.OneAddress || op.nearby && keepsUp(cluster, raftGroup) || !op.e.env.LeaderChanges.Old(raftGroup, epoch)
+}
+
+// currentLeader is request.Env.OtherLeader, but also names this node: a client that gets FENCED_LEADER_EPOCH
+// from it need not ask for metadata then.
+func (e *Engine) currentLeader(mode request.ListenerConfig, raftGroup uint64) proxy.Leader {
+	img := e.env.Cluster.Image()
+	if node, epoch := gossip.LeaderOf(e.env.Cluster, img, raftGroup); !mode.OneAddress && node == e.env.Cluster.NodeID() && epoch >= 0 {
+		return proxy.Leader{Node: node, Epoch: epoch}
+	}
+	return e.env.OtherLeader(img, mode, raftGroup)
+}
+
+// size returns the bytes of the records that were read.
+func (r *fetchRead) size() int { return len(r.res.Records) + int(r.res.Span.Size) }
+
+// readableBy keeps the filler at a log's end from clients of the oldest version of Fetch.
+// kafka-python 2.0 fails on an answer whose only batch is empty.
+func readableBy(version int16, records []byte) []byte {
+	if version <= 4 && len(records) == record.BatchOverhead {
+		if h, _ := record.ParseHeader(records); h.IsFiller() {
+			return nil
+		}
+	}
+	return records
+}
