@@ -119,7 +119,8 @@ var folders = []folder{
 		"request":    {"access", "capacity", "payload", "proxy", "wire"},
 		"sharefetch": {"access", "capacity", "payload", "proxy", "request"},
 		"fetch":      {"access", "capacity", "payload", "proxy", "request", "wire"},
-		"broker":     {"access", "capacity", "fetch", "payload", "proxy", "request", "sharefetch", "wire"},
+		"produce":    {"capacity", "proxy", "request"},
+		"broker":     {"access", "capacity", "fetch", "payload", "produce", "proxy", "request", "sharefetch", "wire"},
 	}},
 	{"node", map[string][]string{
 		"history":    nil,

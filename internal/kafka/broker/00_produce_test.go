@@ -486,10 +486,10 @@ func TestATimeoutOnTheStreamDoesNotRaiseTheLimit(t *testing.T) {
 	topic := f.topic("t", 1, 2)
 	raftGroup, b := f.part("t", 0).group, f.nodes[1].b
 	const limit = 1000 // for one batch and its overhead
-	b.inFlight = capacity.NewAdaptive(b.env.Clock, limit, limit, 100*limit)
-	b.streams = capacity.NewAdaptive(b.env.Clock, 1, 1, 1)
-	b.streams.Add(2, 1) // the stream is full
-	b.inFlight.Add(raftGroup, 1)
+	b.produce.Limits.InFlight = capacity.NewAdaptive(b.env.Clock, limit, limit, 100*limit)
+	b.produce.Limits.Streams = capacity.NewAdaptive(b.env.Clock, 1, 1, 1)
+	b.produce.Limits.Streams.Add(2, 1) // the stream is full
+	b.produce.Limits.InFlight.Add(raftGroup, 1)
 	var wg sync.WaitGroup
 	for range 3 { // one waits for the stream, and the others for the partition's capacity
 		c := f.nodes[1].dial(t, "one")
@@ -502,7 +502,7 @@ func TestATimeoutOnTheStreamDoesNotRaiseTheLimit(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if _, ok := b.inFlight.Acquire(t.Context(), raftGroup, limit, func() time.Duration { return 0 }); ok {
+	if _, ok := b.produce.Limits.InFlight.Acquire(t.Context(), raftGroup, limit, func() time.Duration { return 0 }); ok {
 		t.Error("the partition's limit has grown")
 	}
 }

@@ -2,12 +2,8 @@ package broker
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/binary"
 	"errors"
-	"fmt"
 	"log/slog"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -23,7 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/fetch"
-	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/produce"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/sharefetch"
 )
@@ -134,31 +130,28 @@ type Config struct {
 
 // Broker answers Kafka requests. It is safe for concurrent use by many connections.
 type Broker struct {
-	cfg     Config
-	env     *request.Env
-	metrics *metrics
+	cfg      Config
+	metrics  *metrics
+	draining drainState
 
-	draining    drainState
-	fetches     *fetch.Engine
+	// What all requests share. Handlers reach the cluster through env, not through cfg.
+	guard *access.Guard
+	env   *request.Env
+
+	// The engines.
+	produce *produce.Engine
+	fetches *fetch.Engine
+	shares  *sharefetch.Engine
+
+	// The state of single APIs.
 	producerIDs producerIDs
 	missing     missingLeaders
+	txnCalls    *transactionCalls
 	fromImage
-	shares  *sharefetch.Engine
-	guard   *access.Guard
-	waiting atomic.Int64 // the bytes of the requests in awaitQuota
-
-	// Forwarding to other nodes.
-	connIDs      atomic.Uint64 // starts at a random number, so that other nodes can tell this process from the one before it
-	incarnations proxy.Incarnations
-	leaderless   proxy.LeaderChanges // while one is recent, produced batches wait for the partition's next leader
-	forwarded    *proxy.Receiver
-	txnCalls     *transactionCalls
 
 	// Limits of the bytes that requests hold.
-	inFlight  *capacity.Adaptive // produced batches, by Raft group
-	streams   *capacity.Adaptive // those of them that are forwarded, by node
-	fetchHeld *capacity.Limit    // buffers under Fetch responses
-	decoded   *capacity.Limit    // large requests
+	fetchHeld *capacity.Limit // records under the responses of Fetch and ShareFetch
+	decoded   *capacity.Limit // large requests
 
 	// Limits of the number of requests.
 	lists     *capacity.Limit // lists that wait for a quorum (listHere)
@@ -182,13 +175,8 @@ func New(cfg Config) (*Broker, error) {
 		cfg:         cfg,
 		draining:    drainState{ch: make(chan struct{})},
 		producerIDs: newProducerIDs(),
+		txnCalls:    newTransactionCalls(cfg.Clock),
 
-		leaderless: proxy.LeaderChanges{Clock: cfg.Clock, Age: cfg.LeaderWait, Lapse: failuresLapse},
-		forwarded:  proxy.NewReceiver(cfg.Clock),
-		txnCalls:   newTransactionCalls(cfg.Clock),
-
-		inFlight:  capacity.NewAdaptive(cfg.Clock, startBytes, leastBytes, int64(cfg.ProduceBytes)),
-		streams:   capacity.NewAdaptive(cfg.Clock, int64(cfg.ForwardBytes), int64(cfg.ForwardBytes), int64(cfg.ForwardBytes)),
 		fetchHeld: capacity.NewLimit(cfg.Clock, int64(cfg.FetchHeldBytes)),
 		decoded:   capacity.NewLimit(cfg.Clock, int64(cfg.DecodedBytes)),
 		lists:     capacity.NewLimit(cfg.Clock, maxLists),
@@ -213,33 +201,46 @@ func New(cfg Config) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.fetches, err = fetch.New(b.env, b.fetchConfig())
-	if err != nil {
+	if err := b.startEngines(); err != nil {
 		return nil, err
 	}
-	b.shares = sharefetch.New(b.env, sharefetch.Config{
-		Memory: b.fetchHeld, Fetched: b.metrics.fetched, MaxWait: cfg.MaxFetchWait, SessionPartitions: cfg.FetchSessionPartitions,
-		ConfigLayers: b.configLayers, OffsetsPartition: b.offsetsPartition, Produce: b.produceOwn,
-	})
-	var seed [8]byte
-	if _, err := rand.Read(seed[:]); err != nil {
-		return nil, fmt.Errorf("broker: %w", err)
-	}
-	b.connIDs.Store(binary.BigEndian.Uint64(seed[:]))
 	return b, nil
 }
 
-func (b *Broker) fetchConfig() fetch.Config {
-	cfg := fetch.Config{
-		Memory: b.fetchHeld, MemoryBytes: b.cfg.FetchHeldBytes, Fetched: b.metrics.fetched,
-		MaxWait: b.cfg.MaxFetchWait, MaxBytes: b.cfg.MaxFetchBytes,
-		Sessions: b.cfg.FetchSessions, SessionPartitions: b.cfg.FetchSessionPartitions,
-		RackAware: b.cfg.RackAware,
+// waitingShare is the part of Config.DecodedBytes that Produce requests may hold while they wait for
+// a quota: a quarter.
+const waitingShare = 4
+
+// startEngines gives each engine its part of the configuration.
+func (b *Broker) startEngines() (err error) {
+	cfg := &b.cfg
+	b.produce, err = produce.New(b.env, produce.Config{
+		Timeout: cfg.ProduceTimeout, LeaderWait: cfg.LeaderWait,
+		PartitionBytes: cfg.ProduceBytes, ForwardBytes: cfg.ForwardBytes, WaitingBytes: cfg.DecodedBytes / waitingShare,
+		Transactions: cfg.Transactions != nil,
+	})
+	if err != nil {
+		return err
 	}
-	if b.cfg.Backups != nil {
-		cfg.DownloadWait = b.cfg.DownloadWait
+	fetchConfig := fetch.Config{
+		Memory: b.fetchHeld, MemoryBytes: cfg.FetchHeldBytes, Fetched: b.metrics.fetched,
+		MaxWait: cfg.MaxFetchWait, MaxBytes: cfg.MaxFetchBytes,
+		Sessions: cfg.FetchSessions, SessionPartitions: cfg.FetchSessionPartitions,
+		RackAware: cfg.RackAware,
 	}
-	return cfg
+	if cfg.Backups != nil {
+		fetchConfig.DownloadWait = cfg.DownloadWait
+	}
+	b.fetches, err = fetch.New(b.env, fetchConfig)
+	if err != nil {
+		return err
+	}
+	b.shares = sharefetch.New(b.env, sharefetch.Config{
+		Memory: b.fetchHeld, Fetched: b.metrics.fetched,
+		MaxWait: cfg.MaxFetchWait, SessionPartitions: cfg.FetchSessionPartitions,
+		ConfigLayers: b.configLayers, OffsetsPartition: b.offsetsPartition, Produce: b.produce.ProduceOwn,
+	})
+	return nil
 }
 
 // Shares returns the broker's part of share groups.

@@ -15,7 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
-	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/produce"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
@@ -27,15 +27,10 @@ var errRequest = errors.New("bad request")
 // conn is the broker's state of one connection.
 type conn struct {
 	b       *Broker
-	id      uint64
 	mode    request.ListenerConfig
 	remote  net.Addr
 	session *access.Session
-
-	unheard  unheard // of produced batches without a route
-	produced bool    // a Produce request was begun, so further ones wait for a quota in hold
-
-	routes proxy.Routes // of produced batches
+	produce *produce.Conn
 }
 
 // The function types that server.Login, server.Begin and server.Finish describe.
@@ -51,10 +46,7 @@ type (
 // login is not nil on a SASL listener: it takes the client's frames until the client has logged in.
 // hold is called before each frame is read, and waits while the client has used up a quota.
 func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFunc, hold func(context.Context), closed func()) {
-	c := &conn{
-		b: b, remote: client.Remote, id: b.connIDs.Add(1), mode: b.listenerMode(client.Listener),
-		routes: proxy.Routes{Clock: b.env.Clock, Incarnations: &b.incarnations},
-	}
+	c := &conn{b: b, mode: b.listenerMode(client.Listener), remote: client.Remote, produce: b.produce.Connect()}
 	if a, ok := client.Local.(*net.TCPAddr); ok && c.mode.OneAddress && c.mode.Port == 0 {
 		c.mode.Port = int32(a.Port)
 	}
@@ -356,6 +348,6 @@ func (b *Broker) Close() {
 	b.guard.Close()
 	b.txnCalls.Close()
 	b.shares.Close()
-	b.forwarded.Close()
+	b.produce.Close()
 	b.cfg.Audit.Flush()
 }

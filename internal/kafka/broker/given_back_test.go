@@ -76,9 +76,11 @@ func TestABatchForAHangingNodeDoesNotKeepItsAnsweredRequest(t *testing.T) {
 
 // A batch keeps its transactional id while it waits for the coordinator, after the answer too.
 func TestATransactionalIDCountsWithItsBatch(t *testing.T) {
-	f := newFleet(t, 1, func(_ int32, c *Config) { c.ProduceBytes = 2 * maxTransactionalID })
+	f := newFleet(t, 1, func(_ int32, c *Config) {
+		c.ProduceBytes = 2 * maxTransactionalID
+		c.Transactions = new(txn.Coordinator) // the fake partition does not ask it
+	})
 	topic, n := f.topic("t", 1), f.nodes[1]
-	n.b.cfg.Transactions = new(txn.Coordinator) // the fake partition does not ask it
 	part := f.part("t", 0)
 	part.intercept = func(record.Header, func(error)) bool { return true }
 	b := record.NewBuilder()
@@ -92,7 +94,7 @@ func TestATransactionalIDCountsWithItsBatch(t *testing.T) {
 	if p := firstProduced(ask[*kmsg.ProduceResponse](n.dial(t), 9, req)); p.ErrorCode != kerr.RequestTimedOut.Code {
 		t.Fatalf("%+v", p)
 	}
-	if _, ok := n.b.inFlight.Acquire(t.Context(), part.group, maxTransactionalID, func() time.Duration { return 0 }); ok {
+	if _, ok := n.b.produce.Limits.InFlight.Acquire(t.Context(), part.group, maxTransactionalID, func() time.Duration { return 0 }); ok {
 		t.Error("the id does not count")
 	}
 }

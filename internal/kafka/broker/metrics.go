@@ -11,10 +11,9 @@ import (
 
 // metrics has the broker's metrics. Their labels are names of APIs, whose number is bounded.
 type metrics struct {
-	requests, bad     *prometheus.CounterVec
-	latency           *prometheus.HistogramVec
-	produced, fetched prometheus.Counter
-	forwarded, resent prometheus.Counter
+	requests, bad *prometheus.CounterVec
+	latency       *prometheus.HistogramVec
+	fetched       prometheus.Counter
 
 	// byKey has the counters of each API from its first request on, because looking up a label
 	// costs more than counting.
@@ -35,12 +34,9 @@ func newMetrics(env *request.Env) (*metrics, error) {
 			Help:    "Time from a request's last byte to its response, by API; long polls included.",
 			Buckets: prometheus.ExponentialBuckets(0.00025, 2, 16),
 		}, []string{"api"}),
-		produced:  prometheus.NewCounter(request.MetricOpts("produced_bytes_total", "Bytes of record batches received from clients.")),
-		fetched:   prometheus.NewCounter(request.MetricOpts("fetched_bytes_total", "Bytes of record batches sent to clients.")),
-		forwarded: prometheus.NewCounter(request.MetricOpts("forwarded_batches_total", "Batches forwarded to their leader's node: from clients with stale metadata, or in one-address mode.")),
-		resent:    prometheus.NewCounter(request.MetricOpts("resent_batches_total", "Batches sent again because their leader had changed, or had no capacity.")),
+		fetched: prometheus.NewCounter(request.MetricOpts("fetched_bytes_total", "Bytes of record batches sent to clients.")),
 	}
-	if err := env.Register(m.requests, m.bad, m.latency, m.produced, m.fetched, m.forwarded, m.resent); err != nil {
+	if err := env.Register(m.requests, m.bad, m.latency, m.fetched); err != nil {
 		return nil, err
 	}
 	return m, nil

@@ -109,14 +109,14 @@ func TestAFirstRequestWaitsForASharedQuotaAndIsStored(t *testing.T) {
 		"acks=0":               {0, 30_000, 12_000, 0, 2 * time.Second},
 		"acks=all":             {-1, 30_000, 12_000, 0, 2 * time.Second},
 		"a short timeout":      {1, 2000, 100_000, 0, time.Second},
-		"a long debt":          {0, 60_000, 100_000, 0, mostFirstDelay},
+		"a long debt":          {0, 60_000, 100_000, 0, 15 * time.Second},
 		"no memory to wait in": {1, 30_000, 12_000, 1 << 30, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f, clk := quotaFleet(t, map[quota.Kind]float64{quota.ProduceRate: 1000})
 			topic, n := f.topic("t", 1), f.nodes[1]
 			ask[*kmsg.ProduceResponse](n.dial(t), 9, produceReq(topic, 0, batch(t, strings.Repeat("x", int(x.used)), 1), 1))
-			n.b.waiting.Add(x.others)
+			n.b.produce.Limits.Waiting.Add(x.others)
 			c, req, pending := n.dial(t), produceReq(topic, 0, batch(t, "a", 1), x.acks), clk.Pending()
 			req.TimeoutMillis = x.timeout
 			id := c.send(9, req)
@@ -137,7 +137,7 @@ func TestAFirstRequestWaitsForASharedQuotaAndIsStored(t *testing.T) {
 					t.Errorf("%+v", resp)
 				}
 			}
-			if left := n.b.waiting.Load() - x.others; left != 0 {
+			if left := n.b.produce.Limits.Waiting.Load() - x.others; left != 0 {
 				t.Errorf("%d bytes still count as waiting", left)
 			}
 		})

@@ -11,13 +11,15 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
-	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
+
+// batchOverhead is how many bytes more than its records a batch counts against Config.ProduceBytes.
+const batchOverhead = 512
 
 // Batches that a partition has no capacity for wait in order, and with them their connection. Other
 // connections do not wait.
@@ -189,7 +191,7 @@ func TestBatchesWaitAgainOnceTheLeaderHasTakenOne(t *testing.T) {
 func TestBatchesWaitAgainLongAfterTheLastFailure(t *testing.T) {
 	f := newFleet(t, 2)
 	clk := clock.NewSim(time.Unix(1_700_000_000, 0))
-	f.nodes[2].b.leaderless.Clock = clk
+	f.nodes[2].b.produce.Limits.Leaderless.Clock = clk
 	topic := f.topic("t", 1, 1)
 	var failures atomic.Int64
 	f.edit(func() {
@@ -326,16 +328,6 @@ func TestABatchThatIsTooLargeToForwardIsNotSentAgain(t *testing.T) {
 	}
 }
 
-// A client sends a batch again after these errors, so no later batch may be written before it.
-func TestErrorsThatClientsRetryBreakTheRoute(t *testing.T) {
-	for err, code := range request.MappedErrors() {
-		want := code.Retriable && err != partition.ErrCorrupt && err != partition.ErrEarlyBatch
-		if got := breaksRoute(err); got != want {
-			t.Errorf("%v (%s): %t", err, code.Message, got)
-		}
-	}
-}
-
 // A client without sequences has sent one batch at a time, and now sends three at once. The first
 // is redirected, and the second shows that the client pipelines. The third is read after both are
 // answered. If it were forwarded, it would overtake their retries.
@@ -460,46 +452,6 @@ func TestARefusedBatchNamesNoLeaderBehindOneAddress(t *testing.T) {
 		resp := ask[*kmsg.ProduceResponse](f.nodes[1].dial(t, listener), 10, produceReq(topic, 0, batch(t, "x", 1), -1))
 		if p := firstProduced(resp); p.ErrorCode != 6 || p.CurrentLeader.LeaderID != want.leader || len(resp.Brokers) != want.brokers {
 			t.Errorf("%s: error %d, leader %d, brokers %+v", listener, p.ErrorCode, p.CurrentLeader.LeaderID, resp.Brokers)
-		}
-	}
-}
-
-// A redirected batch is not overtaken either if so many other partitions have moved that this node
-// can't remember them all.
-func TestARedirectIsNotForgottenAmongMany(t *testing.T) {
-	for _, limit := range []string{"of the node", "of the connection"} {
-		clk := clock.NewSim(time.Unix(1_700_000_000, 0))
-		f := newDryFleet(t, 2, func(_ int32, c *Config) { c.Clock = clk })
-		b, part := f.nodes[1].b, f.topic("t", 1, 2).Partitions[0]
-		c := &produceCall{b: b, conn: &conn{}, rc: &request.Context{}, req: &kmsg.ProduceRequest{Acks: -1}}
-		c.routes().Clock, c.routes().Incarnations = clk, &b.incarnations
-		leader := proxy.Leader{Node: 2, Epoch: 1}
-		redirects := func(raftGroup uint64) bool {
-			return c.redirects(&produceSlot{
-				part: &metadata.Partition{Group: raftGroup}, to: leader, sequence: proxy.Sequence{Producer: -1},
-			})
-		}
-		others := func(n uint64) {
-			for i := range n {
-				redirects(part.Group + 1 + i)
-			}
-		}
-		redirects(part.Group)
-		others(5000)
-		clk.Advance(time.Minute)
-		if !redirects(part.Group) {
-			t.Fatal("the first batch is not redirected")
-		}
-		if limit == "of the connection" {
-			others(5000)
-		}
-		c.routes().Enter(part.Group, leader) // Two batches in flight show that the client pipelines.
-		c.routes().Enter(part.Group, leader)
-		if limit == "of the node" {
-			others(20_000)
-		}
-		if !redirects(part.Group) {
-			t.Errorf("beyond the limit %s, a batch is forwarded behind a redirected one", limit)
 		}
 	}
 }

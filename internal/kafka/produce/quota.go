@@ -1,4 +1,4 @@
-package broker
+package produce
 
 import (
 	"context"
@@ -8,13 +8,9 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
-const (
-	// mostFirstDelay bounds the wait of a connection's first Produce request. It is well below the
-	// time in which the server still takes the requests of a client that has closed its connection.
-	mostFirstDelay = 15 * time.Second
-	// waitingShare is the part of Config.DecodedBytes that such requests may hold: a quarter.
-	waitingShare = 4
-)
+// mostFirstDelay bounds the wait of a connection's first Produce request. It is well below the time
+// in which the server still takes the requests of a client that has closed its connection.
+const mostFirstDelay = 15 * time.Second
 
 // awaitQuota delays the first Produce request of a connection while other connections have used up
 // its quota. Otherwise a client with a new connection for each request would never wait.
@@ -23,7 +19,7 @@ const (
 // most, because its client would give up and send the records again. It does not wait if that would
 // keep much memory from other clients.
 func (c *produceCall) awaitQuota(ctx context.Context) {
-	b, rc, clk := c.b, c.rc, c.b.env.Clock
+	e, rc, clk := c.e, c.rc, c.e.env.Clock
 	budget := rc.Quota.Budget(quota.ProduceRate)
 	if !budget.Limited() {
 		return
@@ -32,12 +28,12 @@ func (c *produceCall) awaitQuota(ctx context.Context) {
 	if wait <= 0 {
 		return
 	}
-	defer b.waiting.Add(-rc.Memory)
-	if b.waiting.Add(rc.Memory) > int64(b.cfg.DecodedBytes/waitingShare) {
+	defer e.Limits.Waiting.Add(-rc.Memory)
+	if e.Limits.Waiting.Add(rc.Memory) > int64(e.cfg.WaitingBytes) {
 		return
 	}
 	defer rc.Quota.Rest(rc.Quota.Begin())
 	over, stop := clock.After(clk, wait)
 	defer stop()
-	clock.Select(clk, over, b.env.Draining, ctx.Done())
+	clock.Select(clk, over, e.env.Draining, ctx.Done())
 }

@@ -1,4 +1,4 @@
-package broker
+package produce
 
 import (
 	"bytes"
@@ -63,11 +63,11 @@ func (c *produceCall) resend(ctx context.Context, round int) bool {
 		c.slots[i].finished = false
 	}
 	c.mu.Unlock()
-	c.b.metrics.resent.Add(float64(len(todo)))
+	c.e.metrics.resent.Add(float64(len(todo)))
 	for _, i := range todo {
 		s := &c.slots[i]
-		s.to.Node, s.to.Epoch = c.b.env.Cluster.Leader(s.part.Group)
-		s.incarnation = c.b.incarnations.Next() // the leader's node refuses later batches on the broken route
+		s.to.Node, s.to.Epoch = c.e.env.Cluster.Leader(s.part.Group)
+		s.incarnation = c.e.incarnations.Next() // the leader's node refuses later batches on the broken route
 		s.records = bytes.Clone(s.records)      // the old ones may still be on their way to a follower, in an entry that was not committed
 		copy(s.records, s.header[:])
 		c.send(ctx, i, true)
@@ -78,13 +78,13 @@ func (c *produceCall) resend(ctx context.Context, round int) bool {
 // awaitLeaders waits until the partitions of these batches have other leaders than those that the
 // batches were sent to, for pause at most.
 func (c *produceCall) awaitLeaders(ctx context.Context, todo []int, pause time.Duration) {
-	ctx, cancel := clock.WithTimeout(ctx, c.b.env.Clock, pause)
+	ctx, cancel := clock.WithTimeout(ctx, c.e.env.Clock, pause)
 	defer cancel()
 	// If the time runs out the batches are sent anyway: the same leader may take them now.
-	_ = c.b.env.Cluster.Await(ctx, func() bool {
+	_ = c.e.env.Cluster.Await(ctx, func() bool {
 		for _, i := range todo {
 			s := &c.slots[i]
-			if node, epoch := c.b.env.Cluster.Leader(s.part.Group); (proxy.Leader{Node: node, Epoch: epoch}) == s.to {
+			if node, epoch := c.e.env.Cluster.Leader(s.part.Group); (proxy.Leader{Node: node, Epoch: epoch}) == s.to {
 				return false
 			}
 		}
@@ -98,5 +98,5 @@ func (c *produceCall) mayResend(s *produceSlot) bool {
 		return false
 	}
 	// A request does not wait for a leader if there has been none for a long time.
-	return s.outcome.Err == kerr.NotEnoughReplicas || !c.b.leaderless.Old(s.part.Group, s.to.Epoch)
+	return s.outcome.Err == kerr.NotEnoughReplicas || !c.e.Limits.Leaderless.Old(s.part.Group, s.to.Epoch)
 }

@@ -1,0 +1,108 @@
+package produce
+
+import (
+	"crypto/rand"
+	"encoding/binary"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/chronik-go/chronik/internal/kafka/capacity"
+	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
+)
+
+// Config configures an Engine.
+type Config struct {
+	// Timeout bounds every request, even if the client allows more time.
+	Timeout time.Duration
+	// LeaderWait is how long batches wait for the next leader of their partition.
+	LeaderWait time.Duration
+	// PartitionBytes bounds the bytes of batches in flight from this node's clients to one partition,
+	// and ForwardBytes those in flight to another node.
+	PartitionBytes, ForwardBytes int
+	// WaitingBytes bounds the memory of the first requests of connections that wait for a quota.
+	WaitingBytes int
+	// Transactions says whether the node takes the batches of transactions.
+	Transactions bool
+}
+
+// Limits say how many batches may be under way, and for how long.
+type Limits struct {
+	InFlight   *capacity.Adaptive  // the bytes of batches, by Raft group
+	Streams    *capacity.Adaptive  // the bytes of those that are forwarded, by node
+	Waiting    atomic.Int64        // the bytes of the requests that wait for a quota
+	Leaderless proxy.LeaderChanges // while a change is recent, batches wait for the next leader
+}
+
+// The limit of a partition's bytes in flight begins at startBytes, and never falls below leastBytes
+// (capacity.Adaptive). A batch counts batchOverhead more than its records.
+const (
+	startBytes, leastBytes = 4 << 20, 1 << 20
+	batchOverhead          = 512
+)
+
+// Engine takes the produced batches of a node. It is safe for concurrent use.
+type Engine struct {
+	// Limits may be changed only while no request is under way. Tests do that.
+	Limits Limits
+
+	env     *request.Env
+	cfg     Config
+	metrics metrics
+
+	connIDs      atomic.Uint64 // starts at a random number, so that other nodes can tell this process from the one before it
+	incarnations proxy.Incarnations
+	forwarded    *proxy.Receiver
+}
+
+type metrics struct{ produced, forwarded, resent prometheus.Counter }
+
+// New returns an Engine, which must be closed, and registers its metrics.
+func New(env *request.Env, cfg Config) (*Engine, error) {
+	counter := func(name, help string) prometheus.Counter {
+		return prometheus.NewCounter(request.MetricOpts(name, help))
+	}
+	forwardBytes := int64(cfg.ForwardBytes)
+	e := &Engine{
+		env: env, cfg: cfg, forwarded: proxy.NewReceiver(env.Clock),
+		Limits: Limits{
+			InFlight:   capacity.NewAdaptive(env.Clock, startBytes, leastBytes, int64(cfg.PartitionBytes)),
+			Streams:    capacity.NewAdaptive(env.Clock, forwardBytes, forwardBytes, forwardBytes),
+			Leaderless: proxy.LeaderChanges{Clock: env.Clock, Age: cfg.LeaderWait, Lapse: failuresLapse},
+		},
+		metrics: metrics{
+			produced:  counter("produced_bytes_total", "Bytes of record batches received from clients."),
+			forwarded: counter("forwarded_batches_total", "Batches forwarded to their leader's node: from clients with stale metadata, or in one-address mode."),
+			resent:    counter("resent_batches_total", "Batches sent again because their leader had changed, or had no capacity."),
+		},
+	}
+	if err := env.Register(e.metrics.produced, e.metrics.forwarded, e.metrics.resent); err != nil {
+		return nil, err
+	}
+	var seed [8]byte
+	rand.Read(seed[:]) // never fails
+	e.connIDs.Store(binary.BigEndian.Uint64(seed[:]))
+	return e, nil
+}
+
+// Close waits for the batches that other nodes have forwarded. Partitions must be closed after it.
+func (e *Engine) Close() { e.forwarded.Close() }
+
+// Conn is the state of one client's connection. Start must be called on one goroutine at a time.
+type Conn struct {
+	engine   *Engine
+	id       uint64
+	routes   proxy.Routes
+	unheard  unheard // the batches without a route
+	produced bool    // a request was begun, so further ones wait for a quota before they are read
+}
+
+// Connect returns the state of a new connection.
+func (e *Engine) Connect() *Conn {
+	return &Conn{
+		engine: e, id: e.connIDs.Add(1),
+		routes: proxy.Routes{Clock: e.env.Clock, Incarnations: &e.incarnations},
+	}
+}

@@ -1,0 +1,158 @@
+package produce
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/kafka/capacity"
+	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/partition"
+)
+
+// redirects says whether the client is told to send a batch to another node. Otherwise this node
+// forwards the batch.
+//
+// A client is redirected if it has had the time to learn of the leader by itself. There are two
+// exceptions, in which its batches are forwarded until it looks up the leader:
+//   - A client with acks=0 would not send the refused batch again.
+//   - A client that pipelines batches without sequences would send it again after later ones.
+func (c *produceCall) redirects(s *produceSlot) bool {
+	ledElsewhere := s.to.Node >= 0 && s.to.Node != c.e.env.Cluster.NodeID()
+	if !ledElsewhere || c.rc.Mode.OneAddress || c.req.Acks == 0 {
+		return false
+	}
+	old := c.e.env.LeaderChanges.Old(s.part.Group, s.to.Epoch)
+	if s.sequence.Producer >= 0 {
+		return old
+	}
+	return c.routes().Redirect(s.part.Group, s.to, old)
+}
+
+// takeTurn puts a batch on its route, to the current leader. It returns false if the batch must
+// fail, because one before it failed for good, or is not settled and can't be waited for.
+func (c *produceCall) takeTurn(ctx context.Context, i int) bool {
+	s, clk := &c.slots[i], c.e.env.Clock
+	raftGroup := s.part.Group
+	for {
+		s.to.Node, s.to.Epoch = c.e.env.Cluster.Leader(raftGroup)
+		incarnation, ok, wait := c.routes().Enter(raftGroup, s.to)
+		s.incarnation = incarnation
+		if wait == nil {
+			return ok
+		}
+		left := c.remaining()
+		if left <= 0 || ctx.Err() != nil || c.settledLater(i) {
+			s.incarnation = c.routes().EnterLate(raftGroup)
+			return false
+		}
+		began := c.rc.Quota.Begin()
+		late, stop := clock.After(clk, left)
+		clock.Select(clk, wait, late, ctx.Done())
+		stop()
+		c.rc.Quota.Rest(began)
+	}
+}
+
+// settledLater says whether the same request has an earlier batch for the partition of batch i.
+// That batch is settled in the second stage, which begins after this one, so that waiting for it
+// would never end.
+func (c *produceCall) settledLater(i int) bool {
+	for j := range c.slots[:i] {
+		if p := c.slots[j].part; p != nil && p.Group == c.slots[i].part.Group {
+			return true
+		}
+	}
+	return false
+}
+
+// send gives a batch to its partition, or to the ordered stream to the node that leads it. It waits
+// for capacity the first time, but not if the batch is sent again.
+func (c *produceCall) send(ctx context.Context, i int, again bool) {
+	s, e := &c.slots[i], c.e
+	raftGroup, n, self := s.part.Group, int64(len(s.records))+batchOverhead, e.env.Cluster.NodeID()
+	transaction := c.transaction(s.header[:])
+	if transaction != nil {
+		n += int64(len(transaction.ID)) // the batch keeps it
+	}
+	var local request.Partition
+	if s.to.Node == self {
+		local, _ = e.env.Partitions.Replica(raftGroup)
+	}
+	switch {
+	case s.to.Node < 0:
+		c.complete(i, c.notLeader(s.part, "the partition has no leader at the moment"))
+		return
+	case s.to.Node == self && local == nil:
+		c.complete(i, c.notLeader(s.part, "the partition is not open on this node yet"))
+		return
+	}
+	held, ok := c.acquire(ctx, e.Limits.InFlight, raftGroup, n, again)
+	if !ok {
+		c.complete(i, noCapacity())
+		return
+	}
+	began := e.env.Clock.Now()
+	unsealed, routes, img, mode, incarnation := c.unsealed, c.routes(), c.img, c.rc.Mode, s.incarnation
+	if local != nil {
+		produceLocal(local, s.to.Epoch, transaction, s.records, func(r partition.ProduceResult) {
+			o := e.outcomeOf(r, img, mode, raftGroup)
+			if o.BreaksRoute { // before the next batch gets the capacity
+				routes.Break(raftGroup, incarnation, !o.Resendable())
+			}
+			held.Release(e.env.Clock.Now().Sub(began), r.Err == nil)
+			if c := unsealed.Load(); c != nil {
+				c.complete(i, o)
+			}
+		})
+		return
+	}
+	node := uint64(uint32(s.to.Node))
+	stream, ok := c.acquire(ctx, e.Limits.Streams, node, n, again)
+	if !ok {
+		held.Release(e.env.Clock.Now().Sub(began), false)
+		c.complete(i, noCapacity())
+		return
+	}
+	e.metrics.forwarded.Inc()
+	batch := &proxy.Batch{RaftGroup: raftGroup, Epoch: s.to.Epoch, Conn: c.conn.id, Incarnation: s.incarnation, Transaction: transaction, Records: s.records}
+	routes.Forward(e.env.Forwarder, s.to.Node, batch, func(o proxy.Outcome) {
+		took := e.env.Clock.Now().Sub(began)
+		stream.Release(took, o.Err == nil)
+		held.Release(took, o.Err == nil)
+		// The other node names a leader without knowing that the client has only one address.
+		if o.Err != nil && (o.Leader == proxy.NoLeader || mode.OneAddress) {
+			o.Leader = e.env.OtherLeader(img, mode, raftGroup)
+		}
+		if c := unsealed.Load(); c != nil {
+			c.complete(i, o)
+		}
+	})
+}
+
+// produceLocal gives a batch to a partition of this node, only in one term of its Raft group, because
+// another replica may have led between two terms of this node.
+func produceLocal(p request.Partition, epoch int32, t *partition.Transaction, records []byte, done func(partition.ProduceResult)) {
+	if t != nil {
+		p.ProduceTransactional(uint64(uint32(epoch)), *t, records, done)
+		return
+	}
+	p.ProduceIn(uint64(uint32(epoch)), records, done)
+}
+
+func (c *produceCall) acquire(ctx context.Context, of *capacity.Adaptive, key uint64, n int64, again bool) (capacity.Share, bool) {
+	if again {
+		return of.Add(key, n), true
+	}
+	defer c.rc.Quota.Rest(c.rc.Quota.Begin())
+	return of.Acquire(ctx, key, n, c.remaining)
+}
+
+// noCapacity is the outcome of a batch that waited for capacity until its time was over.
+func noCapacity() proxy.Outcome {
+	o := proxy.Refused(kerr.RequestTimedOut)
+	o.Message, o.BreaksRoute = "not written within the timeout: the partition gets records faster than it can write them", true
+	return o
+}
