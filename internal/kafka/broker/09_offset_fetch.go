@@ -158,7 +158,7 @@ func (b *Broker) fetchOffsets(ctx context.Context, rc *request.Context, rg *kmsg
 	switch {
 	case rc.Policy == nil:
 	case rg.Topics == nil:
-		defer hideOffsets(b, ctx, rc, out)
+		defer b.hideOffsets(ctx, rc, out)
 	default:
 		img, err := imageNaming(b, ctx, rc, rg.Topics, func(t kmsg.OffsetFetchRequestGroupTopic) [16]byte { return t.TopicID })
 		if err != nil {
@@ -247,7 +247,7 @@ func imageNaming[T any](b *Broker, ctx context.Context, rc *request.Context, top
 }
 
 // hideOffsets removes the topics that the client may not describe from a list of all offsets.
-func hideOffsets(b *Broker, ctx context.Context, rc *request.Context, out *kmsg.OffsetFetchResponseGroup) {
+func (b *Broker) hideOffsets(ctx context.Context, rc *request.Context, out *kmsg.OffsetFetchResponseGroup) {
 	img, err := imageNaming(b, ctx, rc, out.Topics, func(t kmsg.OffsetFetchResponseGroupTopic) [16]byte { return t.TopicID })
 	if err != nil {
 		out.Topics = []kmsg.OffsetFetchResponseGroupTopic{}

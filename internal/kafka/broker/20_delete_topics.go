@@ -48,7 +48,7 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 			topics[i].Topic = &req.TopicNames[i]
 		}
 	}
-	img, errUnknownID := imageWithIDs(b, ctx, topics)
+	img, errUnknownID := b.imageWithIDs(ctx, topics)
 	disabled := strings.EqualFold(b.configLayers(img).BrokerValue("delete.topic.enable"), "false")
 	exceeded := mayMutate(rc, 5)
 	dup := findDuplicates(topics, img)
@@ -135,7 +135,7 @@ func deletedName(img *metadata.Image, t *kmsg.DeleteTopicsRequestTopic) (name st
 // imageWithIDs returns an image for a request, and the error for an id that the image lacks. Such
 // an id must not reach the controller, because the checks of a deletion need the topic's name. This
 // node's image may be too old for the id, so imageWithIDs reads the latest one then.
-func imageWithIDs(b *Broker, ctx context.Context, topics []kmsg.DeleteTopicsRequestTopic) (img *metadata.Image, unknown error) {
+func (b *Broker) imageWithIDs(ctx context.Context, topics []kmsg.DeleteTopicsRequestTopic) (img *metadata.Image, unknown error) {
 	img = b.env.Cluster.Image()
 	lacks := func(t kmsg.DeleteTopicsRequestTopic) bool {
 		return t.Topic == nil && t.TopicID != uuid.Nil && img.TopicsByID.At(t.TopicID) == nil

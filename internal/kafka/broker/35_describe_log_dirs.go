@@ -79,7 +79,7 @@ func (b *Broker) describeLogDirs(ctx context.Context, rc *request.Context, req *
 	}
 	img := b.env.Cluster.Image()
 	if adminapi.Has(&req.UnknownTags, adminapi.TroublesTag) && b.cfg.Trouble != nil {
-		adminapi.Put(&resp.UnknownTags, adminapi.TroublesTag, troubles(b, img))
+		adminapi.Put(&resp.UnknownTags, adminapi.TroublesTag, b.troubles(img))
 	}
 	withDamage := adminapi.Has(&req.UnknownTags, adminapi.DamagedTag)
 	if withDamage {
@@ -146,7 +146,7 @@ func (b *Broker) addLogDirTopic(dir *kmsg.DescribeLogDirsResponseDir, t *metadat
 }
 
 // troubles lists this node's replicas that do not work, by topic and cause.
-func troubles(b *Broker, img *metadata.Image) (all []adminapi.Trouble) {
+func (b *Broker) troubles(img *metadata.Image) (all []adminapi.Trouble) {
 	letters := b.shares.RefusedLetters()
 	for _, name := range b.sortedTopics(img) {
 		first := len(all)

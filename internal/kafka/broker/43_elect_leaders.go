@@ -88,7 +88,7 @@ func handleElectLeaders(b *Broker, ctx context.Context, rc *request.Context, r k
 		defer b.elections.Release(1)
 	}
 	if execute, ok := uncleanRequest(req); ok && b.cfg.ElectUnclean != nil {
-		return recoverPartitions(ctx, b, req, execute)
+		return b.recoverPartitions(ctx, req, execute)
 	}
 	img := b.env.Cluster.Image()
 	if all {

@@ -32,8 +32,8 @@ func handleIncrementalAlterConfigs(b *Broker, ctx context.Context, rc *request.C
 	req := r.(*kmsg.IncrementalAlterConfigsRequest)
 	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
 	if !req.ValidateOnly {
-		executeBucketCommand(b, ctx, rc, &req.UnknownTags, &resp.UnknownTags)
-		executeLinkCommand(b, ctx, rc, &req.UnknownTags, &resp.UnknownTags)
+		b.executeBucketCommand(ctx, rc, &req.UnknownTags, &resp.UnknownTags)
+		b.executeLinkCommand(ctx, rc, &req.UnknownTags, &resp.UnknownTags)
 	}
 	changes := make([]alteration, len(req.Resources))
 	for i := range req.Resources {

@@ -47,12 +47,12 @@ func handleDescribeCluster(b *Broker, ctx context.Context, rc *request.Context, 
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = b.clusterOperationBits(rc)
 	}
-	describeBucket(b, ctx, rc, &req.UnknownTags, &resp.UnknownTags)
-	describeLinks(b, ctx, rc, &req.UnknownTags, &resp.UnknownTags)
+	b.describeBucket(ctx, rc, &req.UnknownTags, &resp.UnknownTags)
+	b.describeLinks(ctx, rc, &req.UnknownTags, &resp.UnknownTags)
 	if adminapi.Has(&req.UnknownTags, adminapi.ListenerGapsTag) && b.guard.Sees(rc.Subject, auth.Describe, auth.Cluster, auth.ClusterName) {
 		adminapi.Put(&resp.UnknownTags, adminapi.ListenerGapsTag, metadata.ListenerGaps(img.Nodes))
 	}
-	describeLetters(b, rc, &req.UnknownTags, &resp.UnknownTags)
+	b.describeLetters(rc, &req.UnknownTags, &resp.UnknownTags)
 	if rc.Mode.OneAddress {
 		front := kmsg.NewDescribeClusterResponseBroker()
 		front.NodeID, front.Host, front.Port = frontID(img), rc.Mode.Host, rc.Mode.Port

@@ -85,7 +85,7 @@ func (b *Broker) listTransactions(ctx context.Context, rc *request.Context, req 
 			}
 			return resp.TransactionStates, nil
 		}
-		return transactionsHere(b, ctx, req)
+		return b.transactionsHere(ctx, req)
 	})
 }
 
@@ -94,7 +94,7 @@ func (b *Broker) listTransactions(ctx context.Context, rc *request.Context, req 
 const maxMatches = 4
 
 // transactionsHere is listTransactions for the ids that this node coordinates.
-func transactionsHere(b *Broker, ctx context.Context, req *kmsg.ListTransactionsRequest) (list []listedTransaction, err error) {
+func (b *Broker) transactionsHere(ctx context.Context, req *kmsg.ListTransactionsRequest) (list []listedTransaction, err error) {
 	var pattern *regexp.Regexp
 	if p := patternOf(req); p != "" {
 		if !b.matches.Acquire(ctx, 1, request.MemoryTimeout, b.env.Draining) {

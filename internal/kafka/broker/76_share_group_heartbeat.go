@@ -30,7 +30,7 @@ func init() {
 }
 
 func handleShareGroupHeartbeat(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
-	resp, err := shareHeartbeat(b, ctx, rc, r.(*kmsg.ShareGroupHeartbeatRequest))
+	resp, err := b.shareHeartbeat(ctx, rc, r.(*kmsg.ShareGroupHeartbeatRequest))
 	if err != nil {
 		resp = kmsg.NewPtrShareGroupHeartbeatResponse()
 		resp.ErrorCode, resp.ErrorMessage = b.groupRefusal(rc, err)
@@ -44,7 +44,7 @@ func handleShareGroupHeartbeat(b *Broker, ctx context.Context, rc *request.Conte
 	return b.env.ReserveBuilt(ctx, rc, resp, size)
 }
 
-func shareHeartbeat(b *Broker, ctx context.Context, rc *request.Context, req *kmsg.ShareGroupHeartbeatRequest) (_ *kmsg.ShareGroupHeartbeatResponse, err error) {
+func (b *Broker) shareHeartbeat(ctx context.Context, rc *request.Context, req *kmsg.ShareGroupHeartbeatRequest) (_ *kmsg.ShareGroupHeartbeatResponse, err error) {
 	hidden := func(topic string) bool { return !b.guard.May(rc.Subject, auth.Describe, auth.Topic, topic) }
 	var proxied kmsg.Response
 	switch {

@@ -32,7 +32,7 @@ func handleShareGroupDescribe(b *Broker, ctx context.Context, rc *request.Contex
 	ids := unique(req.GroupIDs)
 	resp := &kmsg.ShareGroupDescribeResponse{Groups: make([]kmsg.ShareGroupDescribeResponseGroup, len(ids))}
 	return resp, request.Collect(b.env, ctx, rc, resp.Groups, func(i int, out *kmsg.ShareGroupDescribeResponseGroup) int64 {
-		size, err := 0, describeShareGroup(b, ctx, rc, ids[i], out)
+		size, err := 0, b.describeShareGroup(ctx, rc, ids[i], out)
 		for _, m := range out.Members {
 			size += 2*itemBytes + len(m.MemberID) + len(m.ClientID) + lenOf(m.RackID)
 			for _, name := range m.SubscribedTopicNames {
@@ -56,7 +56,7 @@ func handleShareGroupDescribe(b *Broker, ctx context.Context, rc *request.Contex
 	})
 }
 
-func describeShareGroup(b *Broker, ctx context.Context, rc *request.Context, id string, out *kmsg.ShareGroupDescribeResponseGroup) error {
+func (b *Broker) describeShareGroup(ctx context.Context, rc *request.Context, id string, out *kmsg.ShareGroupDescribeResponseGroup) error {
 	ask := &kmsg.ShareGroupDescribeRequest{Version: rc.Version, GroupIDs: []string{id}}
 	d, err := shareDescription(b, ctx, rc, id, ask, out, func(r kmsg.Response) []kmsg.ShareGroupDescribeResponseGroup {
 		return r.(*kmsg.ShareGroupDescribeResponse).Groups
@@ -88,7 +88,7 @@ func shareDescription[G any](b *Broker, ctx context.Context, rc *request.Context
 	if answer != nil {
 		*out = *answer
 	}
-	if err != nil && neverRequired(b, ctx, transport.ShareVersion) {
+	if err != nil && b.neverRequired(ctx, transport.ShareVersion) {
 		return &share.Description{}, group.ErrGroupNotFound
 	}
 	if answer != nil || err != nil {

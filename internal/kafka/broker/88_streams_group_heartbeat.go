@@ -46,7 +46,7 @@ const (
 )
 
 func handleStreamsGroupHeartbeat(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
-	resp, err := streamsHeartbeat(b, ctx, rc, r.(*kmsg.StreamsGroupHeartbeatRequest))
+	resp, err := b.streamsHeartbeat(ctx, rc, r.(*kmsg.StreamsGroupHeartbeatRequest))
 	if err != nil {
 		resp = kmsg.NewPtrStreamsGroupHeartbeatResponse()
 		resp.Status = []streams.Status{}
@@ -58,12 +58,12 @@ func handleStreamsGroupHeartbeat(b *Broker, ctx context.Context, rc *request.Con
 // builtBytes estimates the memory of an answer with many kinds of lists, decoded and encoded.
 func builtBytes(resp kmsg.Response) int { return 4 * len(resp.AppendTo(nil)) }
 
-func streamsHeartbeat(b *Broker, ctx context.Context, rc *request.Context, req *kmsg.StreamsGroupHeartbeatRequest) (*kmsg.StreamsGroupHeartbeatResponse, error) {
+func (b *Broker) streamsHeartbeat(ctx context.Context, rc *request.Context, req *kmsg.StreamsGroupHeartbeatRequest) (*kmsg.StreamsGroupHeartbeatResponse, error) {
 	if req.Topology != nil && b.guard.Sees(rc.Subject, auth.Read, auth.Group, req.Group) { // memberRequest logs the decision.
-		if err := checkStreamsTopics(b, rc, streams.TopicsOf(req.Topology)); err != nil {
+		if err := b.checkStreamsTopics(rc, streams.TopicsOf(req.Topology)); err != nil {
 			return nil, err
 		}
-		if err := requireVersion(b, ctx, transport.StreamsVersion, "streams groups"); err != nil {
+		if err := b.requireVersion(ctx, transport.StreamsVersion, "streams groups"); err != nil {
 			return nil, err
 		}
 	}
@@ -87,7 +87,7 @@ func streamsHeartbeat(b *Broker, ctx context.Context, rc *request.Context, req *
 		a, err = request.Wait(b.env, ctx, b.env.RequestTimeout, send)
 	}
 	if err == nil && len(a.Create) > 0 {
-		if err := createStreamsTopics(b, ctx, rc, a.Create); err != nil {
+		if err := b.createStreamsTopics(ctx, rc, a.Create); err != nil {
 			b.env.Complain("the internal topics of a streams group were not created", "group", request.ShortName(req.Group), "error", err)
 			i := slices.IndexFunc(a.Status, func(s streams.Status) bool { return s.StatusCode == streams.StatusMissingInternal })
 			a.Status[i].StatusDetail += fmt.Sprintf(" They were not created: %.500s", err)
@@ -96,7 +96,7 @@ func streamsHeartbeat(b *Broker, ctx context.Context, rc *request.Context, req *
 		}
 	}
 	if err == nil && len(a.Measure) > 0 {
-		b.cfg.Groups.StreamsMeasured(req.Group, req.MemberID, changelogEnds(b, ctx, a.Measure))
+		b.cfg.Groups.StreamsMeasured(req.Group, req.MemberID, b.changelogEnds(ctx, a.Measure))
 	}
 	return &a.StreamsGroupHeartbeatResponse, err
 }
@@ -105,16 +105,16 @@ func streamsHeartbeat(b *Broker, ctx context.Context, rc *request.Context, req *
 const afterCreationMillis = 100
 
 // checkStreamsTopics checks the names of a topology's topics, and that the client may know of them.
-func checkStreamsTopics(b *Broker, rc *request.Context, topics []string) error {
+func (b *Broker) checkStreamsTopics(rc *request.Context, topics []string) error {
 	for _, name := range topics {
 		if metadata.IsInternal(name) || name == metadata.MetadataTopic || controller.CheckTopicName(name) != nil {
 			return fmt.Errorf("%w: the topic name %q is reserved or not valid", streams.ErrInvalidTopology, request.ShortName(name))
 		}
 	}
-	return mayDescribeAll(b, rc, topics)
+	return b.mayDescribeAll(rc, topics)
 }
 
-func mayDescribeAll(b *Broker, rc *request.Context, topics []string) error {
+func (b *Broker) mayDescribeAll(rc *request.Context, topics []string) error {
 	if slices.ContainsFunc(topics, func(name string) bool { return !b.guard.May(rc.Subject, auth.Describe, auth.Topic, name) }) {
 		return kerr.TopicAuthorizationFailed
 	}
@@ -122,7 +122,7 @@ func mayDescribeAll(b *Broker, rc *request.Context, topics []string) error {
 }
 
 // createStreamsTopics creates internal topics, if the client may create them all.
-func createStreamsTopics(b *Broker, ctx context.Context, rc *request.Context, topics []kmsg.TopicInfo) (err error) {
+func (b *Broker) createStreamsTopics(ctx context.Context, rc *request.Context, topics []kmsg.TopicInfo) (err error) {
 	if rc.FromPeer && rc.Who != nil {
 		rc.Policy = b.guard.Policy() // The client's node could not know which topics to check.
 	} else if rc.FromPeer && b.guard.HidesTopics() {

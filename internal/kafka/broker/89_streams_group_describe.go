@@ -44,9 +44,9 @@ func handleStreamsGroupDescribe(b *Broker, ctx context.Context, rc *request.Cont
 	ids := unique(req.Groups)
 	resp := &kmsg.StreamsGroupDescribeResponse{Groups: make([]describedStreams, len(ids))}
 	return resp, request.Collect(b.env, ctx, rc, resp.Groups, func(i int, out *describedStreams) int64 {
-		d, err := describeStreamsGroup(b, ctx, rc, ids[i])
+		d, err := b.describeStreamsGroup(ctx, rc, ids[i])
 		if err == nil && d.Topology != nil {
-			err = mayDescribeAll(b, rc, describedTopics(d.Topology))
+			err = b.mayDescribeAll(rc, describedTopics(d.Topology))
 		}
 		if err != nil {
 			d = &describedStreams{}
@@ -67,7 +67,7 @@ func handleStreamsGroupDescribe(b *Broker, ctx context.Context, rc *request.Cont
 	})
 }
 
-func describeStreamsGroup(b *Broker, ctx context.Context, rc *request.Context, id string) (*describedStreams, error) {
+func (b *Broker) describeStreamsGroup(ctx context.Context, rc *request.Context, id string) (*describedStreams, error) {
 	may := b.guard.Permit(rc.Subject, auth.Describe, auth.Group, id)
 	if !may.Given() {
 		return nil, kerr.GroupAuthorizationFailed
@@ -76,7 +76,7 @@ func describeStreamsGroup(b *Broker, ctx context.Context, rc *request.Context, i
 	answer, err := groupFromCoordinator(b, ctx, rc, may, id, ask, func(r kmsg.Response) []describedStreams {
 		return r.(*kmsg.StreamsGroupDescribeResponse).Groups
 	})
-	if err != nil && neverRequired(b, ctx, transport.StreamsVersion) {
+	if err != nil && b.neverRequired(ctx, transport.StreamsVersion) {
 		return nil, group.ErrGroupNotFound
 	}
 	if answer != nil || err != nil {

@@ -47,7 +47,7 @@ func handleDescribeShareGroupOffsets(b *Broker, ctx context.Context, rc *request
 		g := req.Groups[i]
 		_, restore := withhold[askedStarts, topicStarts](b, rc, auth.Describe, &g.Topics, func(t *askedStarts) (string, bool) { return t.Topic, true })
 		out.GroupID = g.GroupID
-		if err := describeStarts(b, ctx, rc, g, out); err != nil {
+		if err := b.describeStarts(ctx, rc, g, out); err != nil {
 			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 		}
 		if out.ErrorCode != 0 {
@@ -70,7 +70,7 @@ func withoutStarts(t *askedStarts, err error) topicStarts {
 	return out
 }
 
-func describeStarts(b *Broker, ctx context.Context, rc *request.Context, g kmsg.DescribeShareGroupOffsetsRequestGroup, out *groupStarts) error {
+func (b *Broker) describeStarts(ctx context.Context, rc *request.Context, g kmsg.DescribeShareGroupOffsetsRequestGroup, out *groupStarts) error {
 	ask := &kmsg.DescribeShareGroupOffsetsRequest{Version: rc.Version, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{g}}
 	d, err := shareDescription(b, ctx, rc, g.GroupID, ask, out, func(r kmsg.Response) []groupStarts { return r.(*kmsg.DescribeShareGroupOffsetsResponse).Groups })
 	if d == nil || err != nil && !errors.Is(err, group.ErrGroupNotFound) && !errors.Is(err, group.ErrInvalidGroupID) {

@@ -39,7 +39,7 @@ func handleAlterShareGroupOffsets(b *Broker, ctx context.Context, rc *request.Co
 	if proxied != nil {
 		resp = proxied.(*kmsg.AlterShareGroupOffsetsResponse)
 	} else if err == nil {
-		resp.Topics, err = alterStarts(b, ctx, rc, req)
+		resp.Topics, err = b.alterStarts(ctx, rc, req)
 	}
 	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
@@ -60,7 +60,7 @@ func notAltered(t *kmsg.AlterShareGroupOffsetsRequestTopic, k *kerr.Error) kmsg.
 	return out
 }
 
-func alterStarts(b *Broker, ctx context.Context, rc *request.Context, req *kmsg.AlterShareGroupOffsetsRequest) (topics []kmsg.AlterShareGroupOffsetsResponseTopic, _ error) {
+func (b *Broker) alterStarts(ctx context.Context, rc *request.Context, req *kmsg.AlterShareGroupOffsetsRequest) (topics []kmsg.AlterShareGroupOffsetsResponseTopic, _ error) {
 	img := b.env.Cluster.Image()
 	var changes []group.ShareChange
 	places := map[consumer.Partition]int{} // in changes; the last mention of a partition counts

@@ -29,7 +29,7 @@ func handleDeleteShareGroupOffsets(b *Broker, ctx context.Context, rc *request.C
 	req := r.(*kmsg.DeleteShareGroupOffsetsRequest)
 	_, restore := withhold[kmsg.DeleteShareGroupOffsetsRequestTopic, kmsg.DeleteShareGroupOffsetsResponseTopic](b, rc, auth.Read, &req.Topics,
 		func(t *kmsg.DeleteShareGroupOffsetsRequestTopic) (string, bool) { return t.Topic, true })
-	resp, err := deleteStarts(b, ctx, rc, req)
+	resp, err := b.deleteStarts(ctx, rc, req)
 	if err != nil {
 		resp = kmsg.NewPtrDeleteShareGroupOffsetsResponse()
 		resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
@@ -42,7 +42,7 @@ func handleDeleteShareGroupOffsets(b *Broker, ctx context.Context, rc *request.C
 	return resp, nil
 }
 
-func deleteStarts(b *Broker, ctx context.Context, rc *request.Context, req *kmsg.DeleteShareGroupOffsetsRequest) (*kmsg.DeleteShareGroupOffsetsResponse, error) {
+func (b *Broker) deleteStarts(ctx context.Context, rc *request.Context, req *kmsg.DeleteShareGroupOffsetsRequest) (*kmsg.DeleteShareGroupOffsetsResponse, error) {
 	may := b.guard.Permit(rc.Subject, auth.Delete, auth.Group, req.GroupID)
 	if !may.Given() {
 		return nil, kerr.GroupAuthorizationFailed

@@ -147,7 +147,10 @@ type Broker struct {
 	producerIDs producerIDs
 	missing     missingLeaders
 	txnCalls    *transactionCalls
-	fromImage
+
+	// Values that are computed once for each image.
+	front      request.PerImage[int32]    // see frontNode
+	topicNames request.PerImage[[]string] // see sortedTopics
 
 	// Limits of the bytes that requests hold.
 	fetchHeld *capacity.Limit // records under the responses of Fetch and ShareFetch
@@ -157,12 +160,6 @@ type Broker struct {
 	lists     *capacity.Limit // lists that wait for a quorum (listHere)
 	matches   *capacity.Limit // lists that are matched with a pattern
 	elections *capacity.Limit // elections of all partitions
-}
-
-// fromImage has values that are computed once for each image.
-type fromImage struct {
-	front      request.PerImage[int32]    // see frontNode
-	topicNames request.PerImage[[]string] // see sortedTopics
 }
 
 // New checks cfg, sets defaults and registers metrics.

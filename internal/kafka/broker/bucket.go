@@ -20,7 +20,7 @@ type Backups interface {
 }
 
 // describeBucket answers the query in the tags of a request, if there are a query and a bucket.
-func describeBucket(b *Broker, ctx context.Context, rc *request.Context, from, to *kmsg.Tags) {
+func (b *Broker) describeBucket(ctx context.Context, rc *request.Context, from, to *kmsg.Tags) {
 	if !adminapi.Has(from, adminapi.BucketTag) || b.cfg.Backups == nil || !b.guard.Sees(rc.Subject, auth.Describe, auth.Cluster, auth.ClusterName) {
 		return
 	}
@@ -30,7 +30,7 @@ func describeBucket(b *Broker, ctx context.Context, rc *request.Context, from, t
 
 // executeBucketCommand executes the command in the tags of a request, if there is one. It needs
 // ALTER on the cluster.
-func executeBucketCommand(b *Broker, ctx context.Context, rc *request.Context, from, to *kmsg.Tags) {
+func (b *Broker) executeBucketCommand(ctx context.Context, rc *request.Context, from, to *kmsg.Tags) {
 	cmd, err := adminapi.Get[adminapi.BucketCommand](from, adminapi.BucketTag)
 	if errors.Is(err, adminapi.ErrAbsent) {
 		return

@@ -124,7 +124,7 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *request.Context, changes 
 		if errs[i] = b.checkStrangers(ctx, img, a); errs[i] != nil {
 			continue
 		}
-		director, err := checkDirector(b, ctx, rc, img, a)
+		director, err := b.checkDirector(ctx, rc, img, a)
 		if err != nil {
 			errs[i] = err
 			continue

@@ -2,34 +2,39 @@
 //
 // internal/kafka/server passes on a request in two stages:
 //
-//  1. The first runs on the connection's reader, in the order of the requests. It decodes the
-//     request. For Produce it also gives the batches to their partitions, or to the ordered stream
-//     to another node, and waits where there is no capacity for them. So the batches of a
-//     connection stay in order.
+//  1. The first runs on the connection's reader, in the order of the requests. It checks the client's
+//     login, and decodes the request. An API whose requests must take effect in order, such as
+//     Produce, does that part of its work here too.
 //  2. The second runs on the connection's writer, in the same order. It may wait, and every wait is
 //     bounded.
 //
-// The broker decides nothing that is replicated: partitions and the controller do that. No other
-// package knows Kafka's error codes (errors.go).
-//
-// An API's file has everything that is particular to the API: its versions, the shape of its
-// requests, its rules and its handler. To add an API, add such a file and its test. Code that
-// several APIs use is in
-//   - shared.go: topics, partitions, leaders and errors;
-//   - admin.go: requests that change the cluster's metadata;
-//   - configs.go: configs of topics, brokers and groups;
-//   - groups.go: the coordinator of a consumer group;
-//   - peer.go: requests that this node sends to others on behalf of clients, and those that it gets
-//     from them;
-//   - answers.go: the memory of large answers.
+// The broker decides nothing that is replicated: partitions, coordinators and the controller do that.
 //
 // To read the package, begin with api.go, which defines an API, and conn.go, which takes a request
-// through both stages. 12_heartbeat.go is a small API. The two large ones have more files:
-// resend.go belongs to Produce, and fetch_*.go and nearest.go belong to Fetch.
+// through both stages. 12_heartbeat.go is a small API.
 //
-// Three packages below have no API in them:
-//   - proxy sends batches and requests to the nodes that can answer them, and keeps batches in
-//     order;
+// An API's file has its versions, the shape of its requests, its permissions and its handler. To add
+// an API, add such a file and its test. Code that several APIs use is in
+//   - shared.go: nodes, replicas and lists of topics;
+//   - access.go: permissions, and the errors for those that are missing;
+//   - admin.go: requests that change the cluster's metadata;
+//   - configs.go: configs of topics, brokers and groups;
+//   - groups.go and transactions.go: the coordinators;
+//   - peer.go: requests that other nodes forward for their clients.
+//
+// The packages beside this one do not know the Broker. Three of them do the work of the APIs that
+// carry records, and own their state:
+//   - produce, for Produce;
+//   - fetch, for Fetch;
+//   - sharefetch, for ShareFetch and ShareAcknowledge.
+//
+// These serve all APIs:
+//   - request has a request's context, Kafka's error codes, and the ways to wait and to ask another
+//     node;
+//   - access has logins, permissions and quotas;
+//   - proxy sends batches and requests to other nodes, and keeps batches in order;
 //   - capacity bounds the memory of requests and answers;
 //   - wire checks the form of a request before it is decoded.
+//
+// Tests that send Kafka requests are in this package, also those of the packages beside it.
 package broker

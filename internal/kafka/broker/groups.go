@@ -188,7 +188,7 @@ func joinBound(rebalance int32) time.Duration {
 
 // requireVersion comes before a request that may be the first use of a feature. While the cluster
 // has older nodes, it returns an error that clients retry.
-func requireVersion(b *Broker, ctx context.Context, version uint32, feature string) error {
+func (b *Broker) requireVersion(ctx context.Context, version uint32, feature string) error {
 	if b.cfg.RequireVersion == nil {
 		return nil
 	}
@@ -203,7 +203,7 @@ func requireVersion(b *Broker, ctx context.Context, version uint32, feature stri
 
 // neverRequired reports that requireVersion has never succeeded. Then the cluster has no groups of
 // the types that need the version, and a coordinator may be too old to say so.
-func neverRequired(b *Broker, ctx context.Context, version uint32) bool {
+func (b *Broker) neverRequired(ctx context.Context, version uint32) bool {
 	if b.env.Cluster.Image().MinVersion >= version {
 		return false
 	}
@@ -217,7 +217,7 @@ func (b *Broker) creatingRequest(ctx context.Context, rc *request.Context, id st
 		if len(id) > share.MaxID {
 			return nil, request.Coded(kerr.InvalidGroupID, fmt.Sprintf("the id of a share group has at most %d bytes", share.MaxID))
 		}
-		if err := requireVersion(b, ctx, transport.ShareVersion, "share groups"); err != nil {
+		if err := b.requireVersion(ctx, transport.ShareVersion, "share groups"); err != nil {
 			return nil, err
 		}
 	}

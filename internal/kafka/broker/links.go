@@ -21,7 +21,7 @@ type Links interface {
 }
 
 // describeLinks answers the query in the tags of a request, if there is one.
-func describeLinks(b *Broker, ctx context.Context, rc *request.Context, from, to *kmsg.Tags) {
+func (b *Broker) describeLinks(ctx context.Context, rc *request.Context, from, to *kmsg.Tags) {
 	if !adminapi.Has(from, adminapi.LinksTag) || b.cfg.Links == nil || !b.guard.Sees(rc.Subject, auth.Describe, auth.Cluster, auth.ClusterName) {
 		return
 	}
@@ -32,7 +32,7 @@ func describeLinks(b *Broker, ctx context.Context, rc *request.Context, from, to
 
 // executeLinkCommand executes the command in the tags of a request, if there is one. It needs ALTER
 // on the cluster.
-func executeLinkCommand(b *Broker, ctx context.Context, rc *request.Context, from, to *kmsg.Tags) {
+func (b *Broker) executeLinkCommand(ctx context.Context, rc *request.Context, from, to *kmsg.Tags) {
 	text, ok := adminapi.Bytes(from, adminapi.LinksTag)
 	if !ok || b.cfg.Links == nil {
 		return
@@ -75,7 +75,7 @@ func keepMirrored(t *metadata.Topic, want map[string]string) error {
 
 // GroupCoordinator returns the node that coordinates a group, -1 if there is none at the moment. It
 // creates the topic of groups if that is missing.
-func GroupCoordinator(ctx context.Context, b *Broker, id string) (int32, error) {
+func (b *Broker) GroupCoordinator(ctx context.Context, id string) (int32, error) {
 	err := b.ensureOffsetsTopic(ctx)
 	img := b.env.Cluster.Image()
 	return b.coordinatorNode(img, b.offsetsPartition(img, id)), err

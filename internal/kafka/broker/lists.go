@@ -42,7 +42,7 @@ func listAll[T any](b *Broker, ctx context.Context, rc *request.Context, topic s
 		nodes[i], leaders[i].Epoch = b.env.Cluster.Leader(p.Group)
 		leaders[i].Node = nodes[i]
 	}
-	if err := confirmLeaders(b, ctx, img, t, leaders); err != nil {
+	if err := b.confirmLeaders(ctx, img, t, leaders); err != nil {
 		return nil, err
 	}
 	slices.Sort(nodes)
@@ -50,7 +50,7 @@ func listAll[T any](b *Broker, ctx context.Context, rc *request.Context, topic s
 	if err != nil {
 		return nil, err
 	}
-	if err := confirmLeaders(b, ctx, img, t, leaders); err != nil {
+	if err := b.confirmLeaders(ctx, img, t, leaders); err != nil {
 		return nil, err
 	}
 	return all, nil
@@ -96,7 +96,7 @@ func listHere[T any](b *Broker, ctx context.Context, list func(done func([]T, er
 
 // confirmLeaders returns nil if quorums confirm that the partitions of t still have these leaders.
 // ListOffsets asks the quorum, and checks the epoch. An epoch has only one leader.
-func confirmLeaders(b *Broker, ctx context.Context, img *metadata.Image, t *metadata.Topic, leaders []proxy.Leader) error {
+func (b *Broker) confirmLeaders(ctx context.Context, img *metadata.Image, t *metadata.Topic, leaders []proxy.Leader) error {
 	rc := &request.Context{Key: int16(kmsg.ListOffsets), Version: 4, Mode: request.ListenerConfig{OneAddress: true}}
 	topic := &kmsg.ListOffsetsRequestTopic{Topic: t.Name}
 	errs := make([]error, len(leaders))

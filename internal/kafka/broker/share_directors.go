@@ -39,7 +39,7 @@ func directsLetters(edits []config.Op, after config.Values) bool {
 // checkDirector returns the director that a change of configs stores, or the zero value if it
 // stores none. It refuses a client that may not direct the letters. The director is stored also
 // while ACLs are off, so that they apply to the letters once they are enforced.
-func checkDirector(b *Broker, ctx context.Context, rc *request.Context, img *metadata.Image, a alteration) (metadata.Director, error) {
+func (b *Broker) checkDirector(ctx context.Context, rc *request.Context, img *metadata.Image, a alteration) (metadata.Director, error) {
 	if a.kind != kmsg.ConfigResourceTypeGroupConfig || rc.Who == nil {
 		return metadata.Director{}, nil
 	}
@@ -52,7 +52,7 @@ func checkDirector(b *Broker, ctx context.Context, rc *request.Context, img *met
 		return metadata.Director{}, nil
 	}
 	if letters := after.String(config.DeadLetterTopic); letters != "" {
-		if err := mayDirect(b, ctx, rc, a.name, letters); err != nil {
+		if err := b.mayDirect(ctx, rc, a.name, letters); err != nil {
 			return metadata.Director{}, err
 		}
 	}
@@ -64,14 +64,14 @@ func checkDirector(b *Broker, ctx context.Context, rc *request.Context, img *met
 }
 
 // mayDirect returns the error for a client that wants a group's dead letters in a topic, or nil.
-func mayDirect(b *Broker, ctx context.Context, rc *request.Context, group, letters string) error {
+func (b *Broker) mayDirect(ctx context.Context, rc *request.Context, group, letters string) error {
 	if rc.Policy == nil || rc.Policy.Super[rc.Who.Principal] {
 		return nil
 	}
 	if !b.guard.May(rc.Subject, auth.Write, auth.Topic, letters) {
 		return request.Coded(kerr.TopicAuthorizationFailed, fmt.Sprintf("Directing dead letters to %s needs the permission Write on that topic.", request.ShortName(letters)))
 	}
-	for _, jobs := range topicsOfJobs(b, ctx, group) {
+	for _, jobs := range b.topicsOfJobs(ctx, group) {
 		if !b.guard.May(rc.Subject, auth.Read, auth.Topic, jobs) { // The client may not know the topic's name either.
 			return request.Coded(kerr.TopicAuthorizationFailed, "Directing dead letters needs the permission Read on all topics of the group's jobs.")
 		}
@@ -81,7 +81,7 @@ func mayDirect(b *Broker, ctx context.Context, rc *request.Context, group, lette
 
 // topicsOfJobs returns the topics in which a share group has state. It returns none if the
 // coordinator does not answer, which leaves the decision to the check of each batch.
-func topicsOfJobs(b *Broker, ctx context.Context, group string) (topics []string) {
+func (b *Broker) topicsOfJobs(ctx context.Context, group string) (topics []string) {
 	if b.cfg.Groups == nil {
 		return nil
 	}
@@ -118,7 +118,7 @@ func topicsOfJobs(b *Broker, ctx context.Context, group string) (topics []string
 }
 
 // describeLetters answers the adminapi.LettersQuery in the tags of a request, if there is one.
-func describeLetters(b *Broker, rc *request.Context, from, to *kmsg.Tags) {
+func (b *Broker) describeLetters(rc *request.Context, from, to *kmsg.Tags) {
 	q, err := adminapi.Get[adminapi.LettersQuery](from, adminapi.LettersTag)
 	if err != nil {
 		return

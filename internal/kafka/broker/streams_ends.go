@@ -15,7 +15,7 @@ import (
 // changelogEnds returns the sum of the end offsets of each task's changelogs. It leaves out tasks
 // whose leaders do not answer in time. A changelog without records counts as 0, because a new copy
 // never gets further than that.
-func changelogEnds(b *Broker, ctx context.Context, tasks []streams.Changelogs) (sums []kmsg.TaskOffset) {
+func (b *Broker) changelogEnds(ctx context.Context, tasks []streams.Changelogs) (sums []kmsg.TaskOffset) {
 	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, request.PresentWait)
 	defer cancel()
 	rc := &request.Context{Key: kmsg.ListOffsets.Int16(), Version: 4}

@@ -18,7 +18,7 @@ func uncleanRequest(req *kmsg.ElectLeadersRequest) (execute, ok bool) {
 }
 
 // recoverPartitions answers such a request.
-func recoverPartitions(ctx context.Context, b *Broker, req *kmsg.ElectLeadersRequest, execute bool) (kmsg.Response, error) {
+func (b *Broker) recoverPartitions(ctx context.Context, req *kmsg.ElectLeadersRequest, execute bool) (kmsg.Response, error) {
 	var named map[string][]int32
 	if req.Topics != nil {
 		named = map[string][]int32{}
