@@ -229,7 +229,7 @@ func (b *Broker) fetchOffsets(ctx context.Context, rc *request.Context, rg *kmsg
 // imageNaming returns metadata with the names of topics, which permissions are checked by. The
 // coordinator waits for its metadata as it does without ACLs. In one-address mode only the
 // coordinator may have heard of an id. So there an id counts as that of a deleted topic only if the
-// latest metadata lacks it. Unlike imageWith it does not change rc, because the groups of a request
+// latest metadata lacks it. Unlike ImageWith it does not change rc, because the groups of a request
 // are answered in parallel.
 func imageNaming[T any](b *Broker, ctx context.Context, rc *request.Context, topics []T, id func(T) [16]byte) (*metadata.Image, error) {
 	img := b.env.Cluster.Image()

@@ -8,8 +8,8 @@ import (
 )
 
 // In one-address mode this node may lack a partition that the client knows, and fail to get the
-// latest metadata (imageWith). It then refuses the batch with an error that clients retry. Such a
-// batch has no route, and a later batch would overtake it once the partition is known here. This
+// latest metadata (Env.ImageWith). It then refuses the batch with an error that clients retry. Such
+// a batch has no route, and a later batch would overtake it once the partition is known here. This
 // node can't tell a later batch from the retry. So it closes the connection instead of taking
 // either, after the answers to all earlier requests. The client then sends its batches in order.
 

@@ -1,6 +1,6 @@
 // Package request has what the handlers of Kafka's APIs share: a request's Context, and the Env of
-// the node that answers it. It knows no API's rules. No other package maps errors to Kafka's codes
-// (errors.go).
+// the node that answers it. It has the one table that maps the errors of the packages below to Kafka's
+// codes (errors.go).
 //
 // A handler uses it in this order:
 //

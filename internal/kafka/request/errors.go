@@ -18,25 +18,23 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
-// CodedError is an error with its Kafka error code, for requests that the broker itself refuses.
-type CodedError struct {
-	Kafka   *kerr.Error
-	Message string // for people; may be empty
+// codedError is an error with its Kafka error code, for requests that the broker itself refuses.
+type codedError struct {
+	kafka   *kerr.Error
+	message string // for people; may be empty
 }
 
-// Error implements error.
-func (e *CodedError) Error() string {
-	if e.Message == "" {
-		return e.Kafka.Error()
+func (e *codedError) Error() string {
+	if e.message == "" {
+		return e.kafka.Error()
 	}
-	return e.Message
+	return e.message
 }
 
-// Unwrap returns the *kerr.Error.
-func (e *CodedError) Unwrap() error { return e.Kafka }
+func (e *codedError) Unwrap() error { return e.kafka }
 
-// Coded returns a CodedError.
-func Coded(k *kerr.Error, message string) error { return &CodedError{Kafka: k, Message: message} }
+// Coded returns an error with its Kafka error code, and with a message for people that may be empty.
+func Coded(k *kerr.Error, message string) error { return &codedError{kafka: k, message: message} }
 
 // codes maps the errors of the packages below to Kafka's. The first match counts. No other place
 // maps them.

@@ -24,9 +24,9 @@ type ListenerConfig struct {
 const ConsoleListener = "(console)"
 
 // OlderListener replaces ConsoleListener for a node of an earlier release, which does not answer
-// another node's console. This node answers in its
-// place, and asks it by the requests of one-address mode, which every release knows. Facts that
-// only the older node knows, about its disk and its configs, are missing.
+// another node's console. This node answers in its place, and asks it by the requests of one-address
+// mode, which every release knows. Facts that only the older node knows, about its disk and its
+// configs, are missing.
 const OlderListener = "(console for an older node)"
 
 // consoleEndpoint returns a node's address for requests of the console.

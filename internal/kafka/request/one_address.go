@@ -13,8 +13,8 @@ import (
 // Any node may receive any request:
 //
 //  1. Every node names the same broker, at that address, as the leader of every partition and as
-//     every coordinator. So a client uses one connection for all partitions, and its
-//     batches stay in order.
+//     every coordinator. So a client uses one connection for all partitions, and its batches stay in
+//     order.
 //  2. The node that has the client's connection checks the client's permissions.
 //  3. Then this node answers the request, or forwards it to the node that a client with several
 //     addresses would have asked (Elsewhere). The other node answers, and does not forward the
