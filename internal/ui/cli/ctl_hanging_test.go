@@ -47,8 +47,8 @@ func searcher(t *testing.T, key kmsg.Key, between func()) (*client.Cluster, cont
 	return &client.Cluster{Client: c, Admin: kadm.NewClient(c)}, ctx, connect(kgo.TransactionalID("writer"))
 }
 
-// search looks for transactions that hang, again while coordinators load.
-func search(ctx context.Context, s *client.Cluster, longer time.Duration) (found []client.OpenTransaction, err error) {
+// searchHanging looks for transactions that hang, again while coordinators load.
+func searchHanging(ctx context.Context, s *client.Cluster, longer time.Duration) (found []client.OpenTransaction, err error) {
 	for {
 		if found, err = s.Hanging(ctx, nil, longer); err == nil || ctx.Err() != nil {
 			return found, err
@@ -78,7 +78,7 @@ func TestATransactionThatBeginsDuringTheSearchDoesNotHang(t *testing.T) {
 	for _, key := range []kmsg.Key{kmsg.ListTransactions, kmsg.DescribeProducers} {
 		var producer *kgo.Client
 		s, ctx, producer := searcher(t, key, func() { beginOld(t, producer) })
-		found, err := search(ctx, s, time.Minute)
+		found, err := searchHanging(ctx, s, time.Minute)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -121,7 +121,7 @@ func TestTheSearchForHangingTransactionsIncludesOffsets(t *testing.T) {
 	if resp, err := req.RequestWith(ctx, producer); err != nil || resp.Topics[0].Partitions[0].ErrorCode != 0 {
 		t.Fatal(resp, err)
 	}
-	if found, err := search(ctx, s, 0); err != nil || len(found) > 0 {
+	if found, err := searchHanging(ctx, s, 0); err != nil || len(found) > 0 {
 		t.Errorf("its coordinator knows it, and it hangs: %+v, error %v", found, err)
 	}
 	for _, want := range []int{2, 0} {
