@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -54,7 +55,7 @@ func (b *Broker) AnswerConsole(ctx context.Context, node int32, as auth.Connecti
 			return nil, err
 		}
 	}
-	return b.env.Forwarder.Call(ctx, node, proxy.MethodConsole, proxy.AppendPerson(nil, proxy.Person{User: as.User, Certificate: as.Certificate, Host: auth.HostOf(as.Remote).String()}, frame))
+	return b.env.Forwarder.Call(ctx, node, rpc.MethodConsole, proxy.AppendPerson(nil, proxy.Person{User: as.User, Certificate: as.Certificate, Host: auth.HostOf(as.Remote).String()}, frame))
 }
 
 // ConsoleReaches returns an error if a node can't answer requests of this node's console now.

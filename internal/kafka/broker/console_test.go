@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
-	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -19,7 +19,7 @@ type beforeConsole struct{ Forwarder }
 func (beforeConsole) PeerVersion(int32) uint32 { return transport.ConsoleVersion - 1 }
 
 func (b beforeConsole) Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error) {
-	if method == proxy.MethodConsole {
+	if method == rpc.MethodConsole {
 		return nil, errors.New("no such method")
 	}
 	return b.Forwarder.Call(ctx, node, method, body)

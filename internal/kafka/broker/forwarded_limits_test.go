@@ -26,6 +26,7 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -38,7 +39,7 @@ type answering struct {
 
 func (a answering) Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error) {
 	asked, err := proxy.DecodeAsked(method, body)
-	if err != nil || method == proxy.MethodReadable || asked.Key != int16(a.key) {
+	if err != nil || method == rpc.MethodReadable || asked.Key != int16(a.key) {
 		return a.Forwarder.Call(ctx, node, method, body)
 	}
 	req := a.key.Request()

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
-	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 )
 
 // shortWaits makes all waits of a broker very short, because a fuzzer has no time for long polls.
@@ -97,7 +97,7 @@ func FuzzPeerRequest(f *testing.F) {
 		fl.topic("text", 3)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
-		answer, err := fl.nodes[1].b.HandleCall(ctx, 2, proxy.MethodRequest, body)
+		answer, err := fl.nodes[1].b.HandleCall(ctx, 2, rpc.MethodRequest, body)
 		if err != nil {
 			return
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/cluster/controller"
-	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 )
 
 func listReq(topic string, index int32, ts int64, epoch ...int32) *kmsg.ListOffsetsRequest {
@@ -275,13 +275,13 @@ func TestHandleCallRefusals(t *testing.T) {
 	topic := f.topic("t", 1, 1)
 	b := f.nodes[2].b // does not lead
 	call := func(key, version int16, body []byte) ([]byte, error) {
-		return b.HandleCall(t.Context(), 1, proxy.MethodRequest, append([]byte{byte(key >> 8), byte(key), byte(version >> 8), byte(version)}, body...))
+		return b.HandleCall(t.Context(), 1, rpc.MethodRequest, append([]byte{byte(key >> 8), byte(key), byte(version >> 8), byte(version)}, body...))
 	}
-	if _, err := b.HandleCall(t.Context(), 1, proxy.MethodProduce, nil); err == nil {
+	if _, err := b.HandleCall(t.Context(), 1, rpc.MethodProduce, nil); err == nil {
 		t.Error("another method was answered")
 	}
 	for n := range 4 {
-		if _, err := b.HandleCall(t.Context(), 1, proxy.MethodRequest, make([]byte, n)); err == nil {
+		if _, err := b.HandleCall(t.Context(), 1, rpc.MethodRequest, make([]byte, n)); err == nil {
 			t.Errorf("%d bytes were a request", n)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -25,17 +26,17 @@ func (b *Broker) HandleCall(ctx context.Context, from int32, method uint16, body
 		return nil, err
 	}
 	switch method {
-	case proxy.MethodRequest, proxy.MethodRequestAs, proxy.MethodRequestFor:
-	case proxy.MethodConsole:
+	case rpc.MethodRequest, rpc.MethodRequestAs, rpc.MethodRequestFor:
+	case rpc.MethodConsole:
 		answer, err := b.handleConsole(ctx, body)
 		return holdUntilSent(ctx, b.env.Answers, answer), err
-	case proxy.MethodReadable:
+	case rpc.MethodReadable:
 		return b.fetches.AnswerReadable(ctx, body)
-	case proxy.MethodJoin:
+	case rpc.MethodJoin:
 		return b.handleJoin(ctx, body)
-	case proxy.MethodShares:
+	case rpc.MethodShares:
 		return proxy.AnswerShares(body, func(c *proxy.ShareCall) []proxy.ShareResult { return b.shares.AnswerCall(ctx, c) })
-	case proxy.MethodEnd:
+	case rpc.MethodEnd:
 		return b.handleEnd(ctx, body)
 	default:
 		return nil, fmt.Errorf("broker: no call method %#x", method)

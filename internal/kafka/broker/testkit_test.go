@@ -25,6 +25,7 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/server"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -359,7 +360,7 @@ func (n *fleetNode) Call(ctx context.Context, node int32, method uint16, body []
 		return nil, transport.ErrPeerDown
 	}
 	n.f.mu.Lock()
-	unknown := n.f.unasked == node && method == proxy.MethodReadable
+	unknown := n.f.unasked == node && method == rpc.MethodReadable
 	down := n.f.down > 0
 	n.f.down = max(n.f.down-1, 0)
 	n.f.mu.Unlock()

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -82,7 +83,7 @@ func decodeBatch(b []byte) (f Batch, err error) {
 // It is never repeated from here, because a batch that is sent again would overtake those behind it
 // (docs/internals/raft.md, rule 21). done is called exactly once and must not block.
 func Forward(to Forwarder, node int32, batch *Batch, done func(Outcome)) {
-	to.Forward(node, MethodProduce, batch.encode(), func(body []byte, err error) {
+	to.Forward(node, rpc.MethodProduce, batch.encode(), func(body []byte, err error) {
 		if err != nil {
 			done(notForwarded(node, err))
 			return

@@ -9,7 +9,7 @@ type Person struct {
 	Host string
 }
 
-// AppendPerson appends a call of MethodConsole: the person, and a request of Kafka's protocol
+// AppendPerson appends a call of rpc.MethodConsole: the person, and a request of Kafka's protocol
 // without its size.
 func AppendPerson(b []byte, p Person, request []byte) []byte {
 	return append(appendText(appendText(appendText(b, p.User), p.Certificate), p.Host), request...)

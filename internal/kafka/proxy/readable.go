@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 )
 
 // MaxReadable bounds the replicas of one call of AskReadable.
@@ -18,7 +20,7 @@ type Readable struct {
 // AskReadable asks a node which of its replicas can serve consumers. It returns the log start of
 // each, -1 for one that can't.
 func AskReadable(ctx context.Context, to Forwarder, node int32, replicas []Readable) (logStarts []int64, err error) {
-	answer, err := to.Call(ctx, node, MethodReadable, encodeReadable(replicas))
+	answer, err := to.Call(ctx, node, rpc.MethodReadable, encodeReadable(replicas))
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 )
 
 // What is slow in one queue holds up no other, and within a queue everything keeps its order, quick
@@ -63,7 +64,7 @@ func TestQueuesKeepTheirOrderAndHoldUpNoOther(t *testing.T) {
 // and a function that fails the batch.
 func receiveOn(r *Receiver, conn uint64, incarnation uint32) (followsFailure bool, fail func()) {
 	body := (&Batch{RaftGroup: 2, Conn: conn, Incarnation: incarnation}).encode()
-	r.Receive(1, MethodProduce, body, func([]byte, error) {}, func(_ *Batch, follows bool, done func(Outcome)) {
+	r.Receive(1, rpc.MethodProduce, body, func([]byte, error) {}, func(_ *Batch, follows bool, done func(Outcome)) {
 		followsFailure = follows
 		fail = func() { done(Outcome{Err: kerr.NotEnoughReplicas, BreaksRoute: true}) }
 	})

@@ -20,19 +20,6 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/rpc"
 )
 
-// The broker's methods on the streams between nodes. Package rpc describes them.
-const (
-	MethodProduce    = rpc.MethodProduce
-	MethodRequest    = rpc.MethodRequest
-	MethodRequestAs  = rpc.MethodRequestAs
-	MethodRequestFor = rpc.MethodRequestFor
-	MethodReadable   = rpc.MethodReadable
-	MethodJoin       = rpc.MethodJoin
-	MethodEnd        = rpc.MethodEnd
-	MethodConsole    = rpc.MethodConsole
-	MethodShares     = rpc.MethodShares
-)
-
 // Forwarder reaches other nodes; transport.Client is one.
 type Forwarder interface {
 	// PeerVersion returns the version of the protocol to use with a node, 0 while it is not
@@ -56,11 +43,11 @@ type Client struct {
 // Ask sends req to a node and returns its answer, whose shape the caller knows. client is nil where
 // the client's identity does not matter.
 func Ask(ctx context.Context, to Forwarder, node int32, client *Client, req kmsg.Request, shape *wire.Shape) (kmsg.Response, error) {
-	method, body := MethodRequest, []byte(nil)
+	method, body := rpc.MethodRequest, []byte(nil)
 	if client != nil {
-		method, body = MethodRequestAs, appendText(appendText(nil, client.ID), client.Host)
+		method, body = rpc.MethodRequestAs, appendText(appendText(nil, client.ID), client.Host)
 		if client.Principal != "" {
-			method, body = MethodRequestFor, appendText(body, client.Principal)
+			method, body = rpc.MethodRequestFor, appendText(body, client.Principal)
 		}
 	}
 	body = binary.BigEndian.AppendUint16(body, uint16(req.Key()))
@@ -93,9 +80,9 @@ type Asked struct {
 	Body         []byte
 }
 
-// DecodeAsked decodes a request that came by one of the MethodRequest methods, up to its body.
+// DecodeAsked decodes a request that came by one of the rpc.MethodRequest methods, up to its body.
 func DecodeAsked(method uint16, body []byte) (a Asked, err error) {
-	if method == MethodRequestAs || method == MethodRequestFor {
+	if method == rpc.MethodRequestAs || method == rpc.MethodRequestFor {
 		a.Client = &Client{}
 		if a.Client.ID, body, err = takeText(body); err != nil {
 			return a, err
@@ -103,7 +90,7 @@ func DecodeAsked(method uint16, body []byte) (a Asked, err error) {
 		if a.Client.Host, body, err = takeText(body); err != nil {
 			return a, err
 		}
-		if method == MethodRequestFor {
+		if method == rpc.MethodRequestFor {
 			if a.Client.Principal, body, err = takeText(body); err != nil {
 				return a, err
 			}

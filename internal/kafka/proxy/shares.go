@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/partition/share"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 )
 
 // MaxShareItems bounds the partitions of one call of AskShares.
@@ -56,7 +57,7 @@ func AskShares(ctx context.Context, to Forwarder, node int32, c *ShareCall) ([]S
 	// Values of a fixed size can always be encoded.
 	b, _ := binary.Append(nil, binary.BigEndian, shareHeader{format, c.Stamp, c.Timestamp, c.Committed, uint16(len(c.Items))})
 	b, _ = binary.Append(b, binary.BigEndian, c.Items)
-	answer, err := to.Call(ctx, node, MethodShares, append(b, c.Group...))
+	answer, err := to.Call(ctx, node, rpc.MethodShares, append(b, c.Group...))
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -40,7 +41,7 @@ func AskJoin(ctx context.Context, to Forwarder, node int32, req *partition.JoinR
 	if version >= transport.TopicIDsVersion {
 		b = append(b, req.TopicID[:]...)
 	}
-	answer, err := to.Call(ctx, node, MethodJoin, b)
+	answer, err := to.Call(ctx, node, rpc.MethodJoin, b)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -96,7 +97,7 @@ func AskEnd(ctx context.Context, to Forwarder, node int32, all []Ending) (codes 
 		b = be.AppendUint32(b, uint32(e.CoordinatorEpoch))
 		b = be.AppendUint64(b, uint64(e.Number))
 	}
-	answer, err := to.Call(ctx, node, MethodEnd, b)
+	answer, err := to.Call(ctx, node, rpc.MethodEnd, b)
 	if err != nil {
 		return nil, err
 	}
