@@ -182,6 +182,19 @@ func TestShareRecordsExpireWaitAndGetDeadLetters(t *testing.T) {
 		"job 0, job 1 [{__dlq.errors.offset 1} {__dlq.errors.group g} {__dlq.errors.delivery.count 2}]")
 }
 
+func TestALowerDelayReleasesJobsThatWait(t *testing.T) {
+	long.TestOrRace(t)
+	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
+	j.configure(config.ShareRedeliveryDelay, "3600000")
+	j.subscribe()
+	j.send(1)
+	w := j.worker(j.nodes[0], "w")
+	j.want("releasing", []any{w.fetch(1), w.ack(0, 0, share.Release)}, "[[0-0#1] 0]")
+	j.configure(config.ShareRedeliveryDelay, "500")
+	w.wait = longPoll
+	j.want("again", w.fetch(1), "[0-0#2]")
+}
+
 func TestShareGroupsDeadLettersOutliveIt(t *testing.T) {
 	long.TestOrRace(t)
 	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)

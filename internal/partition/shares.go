@@ -184,7 +184,9 @@ func (s *Shares) queue(m *ShareMember) (*shareQueue, error) {
 		}
 		l.queues[m.Group] = q
 	}
-	q.Settings = m.Settings
+	if q.Configure(m.Settings, s.now(l)) {
+		s.changed(q, nil)
+	}
 	return q, nil
 }
 

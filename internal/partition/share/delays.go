@@ -13,10 +13,11 @@ const maxDelay = time.Hour
 type delay struct {
 	first, end int64
 	until      time.Duration
+	count      int16 // of their deliveries
 }
 
 // delays is a heap with the delay that ends first on top. A delayed record is neither locked nor
-// acknowledged, so no delay changes before its end.
+// acknowledged, so only Configure changes a delay before its end.
 type delays []delay
 
 func (d delays) Len() int           { return len(d) }
@@ -33,14 +34,36 @@ func (d *delays) Pop() any {
 	return last
 }
 
-// delay lets barred records wait for their next delivery.
-func (q *Queue) delay(m Mark, now time.Duration) {
-	d := q.Settings.Delay
-	for n := m.Count; n > 1 && d < maxDelay; n-- {
+// delayAfter returns how long a record waits after a number of deliveries.
+func (s Settings) delayAfter(count int16) time.Duration {
+	d := s.Delay
+	for n := count; n > 1 && d < maxDelay; n-- {
 		d *= 2
 	}
-	heap.Push(&q.delays, delay{m.First, m.End, now + min(d, maxDelay)})
+	return min(d, maxDelay)
+}
+
+// delay lets barred records wait for their next delivery.
+func (q *Queue) delay(m Mark, now time.Duration) {
+	heap.Push(&q.delays, delay{m.First, m.End, now + q.Settings.delayAfter(m.Count), m.Count})
 	*q.total += delayBytes
+}
+
+// Configure replaces the settings. A new Delay also applies to the records that wait, as if it had
+// been set before their wait began. Only then it walks over the delays, and returns true.
+func (q *Queue) Configure(s Settings, now time.Duration) (rescheduled bool) {
+	old := q.Settings
+	q.Settings = s
+	if s.Delay == old.Delay || len(q.delays) == 0 {
+		return false
+	}
+	for i := range q.delays {
+		d := &q.delays[i]
+		d.until += s.delayAfter(d.count) - old.delayAfter(d.count)
+	}
+	heap.Init(&q.delays)
+	q.endDelays(now)
+	return true
 }
 
 // endDelays lets the records be delivered that have waited long enough.

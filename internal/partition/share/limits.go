@@ -6,7 +6,7 @@ const (
 	// takenBytes is what a record may cost between its lock and its commit: a hold and a range.
 	takenBytes = 56 + rangeBytes
 	// delayBytes is what a delay costs: its place in the heap, and a run of Queue.barred.
-	delayBytes = 2 * rangeBytes
+	delayBytes = 32 + rangeBytes
 )
 
 // Limit is a bound that keeps records from a group's members. Nodes send its number to each other.

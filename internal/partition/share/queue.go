@@ -41,7 +41,7 @@ const (
 // Queue is a leader's view of one group. Its methods gather marks, which the leader takes with
 // Changes, commits, and reports with Applied. Times are on any monotonic clock.
 type Queue struct {
-	Settings Settings
+	Settings Settings // changed by Configure
 	state    *State
 	id       string
 	group    *group

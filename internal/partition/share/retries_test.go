@@ -89,6 +89,36 @@ func TestJobsPassScatteredRetries(t *testing.T) {
 	}
 }
 
+func TestANewDelayAppliesToJobsThatWait(t *testing.T) {
+	const now = 3 * time.Minute
+	for name, c := range map[string]struct {
+		delays []time.Duration
+		ready  int64
+		due    time.Duration
+	}{
+		"the same":         {[]time.Duration{10 * time.Minute}, 0, 10 * time.Minute},
+		"none":             {[]time.Duration{0}, 20, 0},
+		"lower":            {[]time.Duration{4 * time.Minute}, 0, 4 * time.Minute},
+		"over for some":    {[]time.Duration{2 * time.Minute}, 10, 4 * time.Minute},
+		"higher":           {[]time.Duration{time.Hour}, 0, time.Hour},
+		"higher and lower": {[]time.Duration{time.Hour, 2 * time.Minute}, 10, 4 * time.Minute},
+	} {
+		// Since the time 0, ten jobs wait after their second delivery, and ten after their first.
+		q := retrying(&State{}, "g")
+		drain(q, 100, -time.Hour, everyTenth(Release))
+		q.Expire(0)
+		drain(q, 200, 0, everyTenth(Release))
+		for _, delay := range c.delays {
+			settings := q.Settings
+			settings.Delay = delay
+			q.Configure(settings, now)
+		}
+		if ready := q.Ready(200, 200); ready != c.ready || q.Due() != c.due {
+			t.Errorf("%s: %d are ready and more at %v, want %d and %v", name, ready, q.Due(), c.ready, c.due)
+		}
+	}
+}
+
 // BenchmarkWorkBesideRetries measures a fetch of one record with its answer, while retries wait.
 func BenchmarkWorkBesideRetries(b *testing.B) {
 	for _, waiting := range []int64{0, 4000, 90_000} {
