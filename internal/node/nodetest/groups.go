@@ -26,9 +26,9 @@ type member struct {
 // JoinGroup lets a member join a new group of one of the GroupTypes on a single node, and waits
 // until the group is stable and the member has the topic's partition 0. The member sends no further
 // heartbeat. It stays until leave is called, or its session ends.
-func JoinGroup(t testing.TB, addr, kind, group, topic string) (leave func()) {
+func JoinGroup(t testing.TB, addr, kind, group, topic string, opts ...kgo.Opt) (leave func()) {
 	t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(addr))
+	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(addr))...)
 	if err != nil {
 		t.Fatal(err)
 	}

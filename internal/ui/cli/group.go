@@ -47,17 +47,17 @@ func groupDescribe(o *options) *cobra.Command {
 	return &cobra.Command{Use: "describe GROUP...", Short: "Show the members of groups, their partitions and their lag", Args: cobra.MinimumNArgs(1),
 		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
 			out, err := s.DescribeGroups(ctx, names)
-			if err != nil {
+			if len(out) == 0 {
 				return err
 			}
-			return s.print(out, func() {
+			return errors.Join(err, s.print(out, func() {
 				for i, d := range out {
 					if i > 0 {
 						fmt.Fprintln(s.out)
 					}
 					s.showGroup(d)
 				}
-			})
+			}))
 		})}
 }
 

@@ -171,14 +171,50 @@ func sortBy[T any](rows []T, key func(T) string) {
 // others. Its error names the groups that are in neither list.
 type describer func(ctx context.Context, names []string) (found []GroupDetail, others []string, err error)
 
+// isolatingRefusals keeps a refusal from failing other groups than its own. kadm gives up a whole
+// request at the first one, for example at a member's topic that the user may not describe.
+func (describe describer) isolatingRefusals(ctx context.Context, names []string) ([]GroupDetail, []string, error) {
+	found, others, err := describe(ctx, names)
+	refusal, refused := errors.AsType[*kadm.AuthError](err)
+	if !refused {
+		return found, others, err
+	}
+	if len(names) == 1 {
+		return nil, nil, fmt.Errorf("%s: %w", names[0], refusal)
+	}
+	half := len(names) / 2
+	found, others, err = describe.isolatingRefusals(ctx, names[:half])
+	moreFound, moreOthers, moreErr := describe.isolatingRefusals(ctx, names[half:])
+	return slices.Concat(found, moreFound), slices.Concat(others, moreOthers), errors.Join(err, moreErr)
+}
+
+// permittedGroups leaves out the groups that the user may not describe, and names them in the error.
+// It takes one request, however many they are.
+func (s *Cluster) permittedGroups(ctx context.Context, names []string) (permitted []string, _ error) {
+	coordinators := s.Admin.FindGroupCoordinators(ctx, names...)
+	var forbidden Named
+	for _, name := range names {
+		if errors.Is(coordinators[name].Err, kerr.GroupAuthorizationFailed) {
+			forbidden = append(forbidden, name)
+		} else {
+			permitted = append(permitted, name)
+		}
+	}
+	if len(forbidden) > 0 {
+		return permitted, fmt.Errorf("%s: %w", forbidden, kerr.GroupAuthorizationFailed)
+	}
+	return permitted, nil
+}
+
 // DescribeGroups describes groups of any type, in order of name. The error names the groups that
 // can't be described; the others are returned with it.
 func (s *Cluster) DescribeGroups(ctx context.Context, names []string) ([]GroupDetail, error) {
 	out := []GroupDetail{}
-	var errs []error
+	names, forbidden := s.permittedGroups(ctx, names)
+	errs := []error{forbidden}
 	for _, describe := range []describer{s.describeConsumers, s.describeClassic, s.describeShares, s.describeStreams} {
 		if len(names) > 0 {
-			found, others, err := describe(ctx, names)
+			found, others, err := describe.isolatingRefusals(ctx, names)
 			out, names, errs = append(out, found...), others, append(errs, err)
 		}
 	}
@@ -191,7 +227,7 @@ func (s *Cluster) DescribeGroups(ctx context.Context, names []string) ([]GroupDe
 
 // describeClassic is the describer of classic groups.
 func (s *Cluster) describeClassic(ctx context.Context, names []string) (found []GroupDetail, others []string, _ error) {
-	lags, err := s.Admin.Lag(ctx, names...)
+	lags, err := s.Admin.Lag(ctx, slices.Clone(names)...) // It overwrites its arguments.
 	if err != nil {
 		return nil, nil, err
 	}
@@ -212,9 +248,11 @@ func (s *Cluster) describeClassic(ctx context.Context, names []string) (found []
 // describeConsumers is the describer of groups that use the consumer protocol (KIP-848).
 func (s *Cluster) describeConsumers(ctx context.Context, names []string) (found []GroupDetail, others []string, _ error) {
 	described, err := s.Admin.DescribeConsumerGroups(ctx, names...)
-	if err != nil { // A broker that does not know the protocol has no such groups.
-		return nil, names, nil
+	if errors.As(err, new(*kadm.AuthError)) {
+		return nil, nil, err
 	}
+	// After other errors, described has the groups of the brokers that have answered. A broker that does
+	// not know the protocol has no such groups, and the next describer reports one that fails.
 	var consumers []kadm.DescribedConsumerGroup
 	var errs []error
 	for _, name := range names {
