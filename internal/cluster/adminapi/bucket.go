@@ -25,11 +25,19 @@ type BucketUsage struct {
 	Restoring int `json:"restoring"`
 	// Problems has the first few reasons for which work fails.
 	Problems []string `json:"problems,omitempty"`
+	// MoreProblems counts those that Problems leaves out.
+	MoreProblems int `json:"more_problems,omitempty"`
 	// Losses has the first few problems that report records which neither the bucket nor the leader
 	// has. Other problems do not crowd them out.
 	Losses []string `json:"losses,omitempty"`
+	// Gaps has all partitions with such a loss, by topic and in no order.
+	Gaps map[string][]int32 `json:"gaps,omitempty"`
 	// Topic repeats BucketQuery.Topic.
 	Topic string `json:"topic,omitempty"`
+	// Partitions counts those of Topic, and Serving those of them that have a leader and are not being
+	// restored. Both are 0 without a Topic, and release 0.4.0 counts neither.
+	Partitions int `json:"partitions,omitempty"`
+	Serving    int `json:"serving,omitempty"`
 }
 
 // ObjectsMissing is a part of the text of each loss. The commands of release 0.4.0 look for it.
@@ -41,8 +49,17 @@ const maxProblems = 5
 func (u *BucketUsage) Add(o BucketUsage) {
 	u.InBucket, u.OnlyLocal, u.Waiting = u.InBucket+o.InBucket, u.OnlyLocal+o.OnlyLocal, u.Waiting+o.Waiting
 	u.Overdue, u.Restoring = max(u.Overdue, o.Overdue), u.Restoring+o.Restoring
-	u.Problems = append(u.Problems, o.Problems[:min(len(o.Problems), maxProblems-len(u.Problems))]...)
+	u.Serving += o.Serving
+	listed := min(len(o.Problems), maxProblems-len(u.Problems))
+	u.Problems = append(u.Problems, o.Problems[:listed]...)
+	u.MoreProblems += o.MoreProblems + len(o.Problems) - listed
 	u.Losses = append(u.Losses, o.Losses[:min(len(o.Losses), maxProblems-len(u.Losses))]...)
+	for topic, partitions := range o.Gaps {
+		if u.Gaps == nil {
+			u.Gaps = map[string][]int32{}
+		}
+		u.Gaps[topic] = append(u.Gaps[topic], partitions...)
+	}
 }
 
 // Answering returns u as the answer to q. It is that already unless it comes from release 0.4.0,

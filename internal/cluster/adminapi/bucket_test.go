@@ -35,7 +35,7 @@ func TestOtherProblemsDoNotCrowdOutALoss(t *testing.T) {
 		sum.Add(BucketUsage{Problems: []string{"slow"}})
 	}
 	sum.Add(BucketUsage{Problems: []string{"gone"}, Losses: []string{"gone"}})
-	if len(sum.Problems) != maxProblems || len(sum.Losses) != 1 {
+	if len(sum.Problems) != maxProblems || sum.MoreProblems != maxProblems+1 || len(sum.Losses) != 1 {
 		t.Errorf("%+v", sum)
 	}
 }

@@ -106,6 +106,9 @@ func (s *Service) Status(ctx context.Context, q adminapi.BucketQuery) adminapi.B
 	if neverRead := state.Owner.Epoch == 0; neverRead && !errors.Is(state.Err, tier.ErrUnclaimed) {
 		st.Unlisted = fmt.Sprint(state.Err)
 	}
+	if t := s.Tier.Image().Topics.At(q.Topic); t != nil {
+		st.Partitions = len(t.Partitions)
+	}
 	for _, r := range s.askAll(ctx, Request{BucketQuery: q}) {
 		st.Add(r.Answering(q))
 		for i, b := range st.Backups {

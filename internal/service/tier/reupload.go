@@ -83,14 +83,20 @@ func (j *job) lossError(g gaps) error {
 	if g.lostTo == 0 {
 		return nil
 	}
+	// A restore lists the objects that its origin lacked. They look like those that were lost later.
+	copied := j.origin != nil && !j.restoresInPlace()
+	where := fmt.Sprint(j.t.Folder())
+	if copied {
+		where = fmt.Sprintf("its origin %s or in its copy %s", j.originFolder(), where)
+	}
 	err := fmt.Errorf("%s in %s, with %d of the offsets %d to %d: bring them back, "+
 		"or run `chronik topic trim %s --partition %d --before %d --execute`",
-		adminapi.ObjectsMissing, j.t.Folder(), g.lost, g.from, g.lostTo-1, j.p.Topic(), j.p.Index(), g.lostTo)
+		adminapi.ObjectsMissing, where, g.lost, g.from, g.lostTo-1, j.p.Topic(), j.p.Index(), g.lostTo)
 	if intact := g.lostTo - j.p.LogStart() - g.lost; intact > 0 {
 		err = fmt.Errorf("%w, which ALSO DELETES the intact records at %d earlier offsets: "+
 			"save those first with chronik consume", err, intact)
 	}
-	if j.origin != nil && !j.restoresInPlace() { // Its objects have other names than the origin's.
+	if copied { // Its objects have other names than the origin's.
 		err = fmt.Errorf("%w; if they were missing during its restore, "+
 			"bring them back to their origin and restore it again", err)
 	}

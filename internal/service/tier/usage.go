@@ -20,7 +20,11 @@ func (s *Service) Usage(q adminapi.BucketQuery) adminapi.BucketUsage {
 	for _, p := range s.Partitions.Partitions() {
 		asked := q.Topic == "" || q.Topic == p.Topic()
 		if asked && p.Tier().Term() != 0 && p.Topic() != metadata.TransactionTopic {
-			u.Add(s.usageOf(p))
+			one := s.usageOf(p)
+			if q.Topic != "" && one.Restoring == 0 {
+				one.Serving = 1
+			}
+			u.Add(one)
 		}
 	}
 	return u
@@ -53,6 +57,7 @@ func (j *job) report(u *adminapi.BucketUsage) {
 	}
 	if j.loss != nil {
 		u.Losses = u.Problems
+		u.Gaps = map[string][]int32{j.p.Topic(): {j.p.Index()}}
 	}
 }
 

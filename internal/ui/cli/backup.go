@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
@@ -139,7 +140,7 @@ func backupList(o *options) *cobra.Command {
 		if st.Unlisted != "" {
 			return errors.New("the backups are unknown: " + st.Unlisted)
 		}
-		for _, p := range st.Problems {
+		for _, p := range client.BucketProblems(st.BucketUsage) {
 			s.note(p)
 		}
 		return printBackups(s, st.Backups)
@@ -281,20 +282,37 @@ func topicRestored(ctx context.Context, s *session, name string) (bool, error) {
 	ends, unready := s.Admin.ListEndOffsets(ctx, name)
 	unready = cmp.Or(unready, ends.Error())
 	st, err := s.DescribeTopicInBucket(ctx, name)
+	if errors.Is(unready, kerr.TopicAuthorizationFailed) { // A restore needs no permission on its topic.
+		unready = nil
+		if st.Partitions == 0 || st.Serving < st.Partitions || st.Restoring > 0 {
+			unready = fmt.Errorf("you may not describe %s, and not all its partitions report that they are restored; "+
+				"the cluster goes on, and chronik cluster status shows what is left", name)
+		}
+	}
 	switch {
 	case err != nil:
 		return false, err
 	case unready == nil && len(st.Losses) > 0:
-		return true, fmt.Errorf("%s is restored only in part: %s", name, st.Losses[0])
+		return true, fmt.Errorf("%s is restored only in part: %s", name, lossesOf(name, st))
 	case unready == nil:
 		fmt.Fprintf(s.errs, "%s restored\n", name)
 		return true, nil
 	}
-	for _, p := range st.Problems {
+	for _, p := range client.BucketProblems(st) {
 		s.note(p)
 	}
 	if st.Restoring > 0 {
 		return false, nil
 	}
 	return false, unready
+}
+
+// lossesOf lists the losses of a topic. If the status has cut them short, it names all their partitions.
+func lossesOf(topic string, st adminapi.BucketUsage) string {
+	text := strings.Join(st.Losses, "\n")
+	gaps := slices.Sorted(slices.Values(st.Gaps[topic]))
+	if more := len(gaps) - len(st.Losses); more > 0 {
+		text += fmt.Sprintf("\nand %d more, which the nodes' logs name; records are lost in the partitions %v", more, gaps)
+	}
+	return text
 }

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
@@ -52,6 +55,30 @@ func (b *Bucket) Summary() string {
 	return fmt.Sprintf("%s in the bucket; %s only on the nodes, of which %s wait for their upload; %s", Size(b.InBucket), Size(b.OnlyLocal), Size(b.Waiting), last)
 }
 
+// maxGapTopics bounds the topics that BucketProblems names.
+const maxGapTopics = 20
+
+// BucketProblems returns a line for each listed problem. If there are more, a last line counts them,
+// and names the topics that have lost records.
+func BucketProblems(u adminapi.BucketUsage) []string {
+	if u.MoreProblems == 0 {
+		return u.Problems
+	}
+	last := fmt.Sprintf("and %d more, which the nodes' logs name", u.MoreProblems)
+	var topics []string
+	for i, topic := range slices.Sorted(maps.Keys(u.Gaps)) {
+		if i == maxGapTopics {
+			topics = append(topics, fmt.Sprintf("and those of %d more topics", len(u.Gaps)-i))
+			break
+		}
+		topics = append(topics, fmt.Sprintf("%d of %s", len(u.Gaps[topic]), topic))
+	}
+	if len(topics) > 0 {
+		last += "; partitions with lost records: " + strings.Join(topics, ", ")
+	}
+	return append(slices.Clone(u.Problems), last)
+}
+
 // lateUploads is how long uploads may be behind, and lateBackup how much later than after two
 // intervals a backup may be complete.
 const lateUploads, lateBackup = 15 * time.Minute, time.Hour
@@ -61,7 +88,7 @@ func (b *Bucket) judge(j *judge) {
 	if b == nil {
 		return
 	}
-	for _, p := range b.Problems {
+	for _, p := range BucketProblems(b.BucketUsage) {
 		j.bad(remedy{advice: "The work goes on by itself once the cause is gone."}, "work in the bucket fails: %s", p)
 	}
 	if late := time.Duration(b.Overdue) * time.Second; late > lateUploads {
