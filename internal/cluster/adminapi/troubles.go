@@ -5,7 +5,7 @@ type Trouble struct {
 	Cause      Cause   `json:"cause"`
 	Topic      string  `json:"topic"`
 	Partitions []int32 `json:"partitions"`
-	Detail     string  `json:"detail,omitempty"` // the error of the first one
+	Detail     string  `json:"detail,omitempty"` // the error of the first one; with LettersWait, of all
 	User       int     `json:"user,omitempty"`   // with Forbidden: the id under which the node runs
 }
 

@@ -145,24 +145,30 @@ func (b *Broker) addLogDirTopic(dir *kmsg.DescribeLogDirsResponseDir, t *metadat
 	}
 }
 
-// troubles lists this node's replicas that do not work, by topic and cause.
+// troubles lists this node's replicas that do not work, by topic and cause. Dead letters that
+// wait have an entry for each reason.
 func (b *Broker) troubles(img *metadata.Image) (all []adminapi.Trouble) {
 	letters := b.shares.RefusedLetters()
 	for _, name := range b.sortedTopics(img) {
 		first := len(all)
 		for _, p := range img.Topics.At(name).Partitions {
-			cause, detail := b.cfg.Trouble(p)
-			if cause == "" {
-				if cause, detail = adminapi.LettersWait, letters[p.Group]; detail == "" {
-					continue
+			add := func(cause adminapi.Cause, detail string) {
+				i := first + slices.IndexFunc(all[first:], func(t adminapi.Trouble) bool {
+					return t.Cause == cause && (cause != adminapi.LettersWait || t.Detail == detail)
+				})
+				if i < first {
+					i, all = len(all), append(all, adminapi.Trouble{Cause: cause, Topic: name, Detail: detail})
+				}
+				if all[i].Partitions = append(all[i].Partitions, p.Index); cause == adminapi.Forbidden {
+					all[i].User = os.Geteuid()
 				}
 			}
-			i := first + slices.IndexFunc(all[first:], func(t adminapi.Trouble) bool { return t.Cause == cause })
-			if i < first {
-				i, all = len(all), append(all, adminapi.Trouble{Cause: cause, Topic: name, Detail: detail})
+			if cause, detail := b.cfg.Trouble(p); cause != "" {
+				add(cause, detail)
+				continue
 			}
-			if all[i].Partitions = append(all[i].Partitions, p.Index); cause == adminapi.Forbidden {
-				all[i].User = os.Geteuid()
+			for _, reason := range letters[p.Group] {
+				add(adminapi.LettersWait, reason)
 			}
 		}
 	}

@@ -34,21 +34,29 @@ type deadLetters struct {
 	ready   []letterJob
 	listed  map[letterJob]bool             // ready, running or pausing; true if records have died since it began
 	refused map[letterJob]wrongLetterTopic // at the last attempt
+	logged  loggedFailures
 	writers int
 }
 
 // wrongLetterTopic is an error that only a change of configs or ACLs ends.
 type wrongLetterTopic struct{ error }
 
-// RefusedLetters returns for each Raft group why its dead letters wait for a change of configs or
-// ACLs, if they do.
-func (e *Engine) RefusedLetters() map[uint64]string {
+// maxLetterReasons bounds the reasons that RefusedLetters returns for a partition.
+const maxLetterReasons = 10
+
+// RefusedLetters returns for each Raft group the reasons, in order, for which its dead letters wait
+// for a change of configs or ACLs.
+func (e *Engine) RefusedLetters() map[uint64][]string {
 	l := &e.letters
 	l.jobsMu.Lock()
 	defer l.jobsMu.Unlock()
-	all := map[uint64]string{}
+	all := map[uint64][]string{}
 	for job, err := range l.refused {
-		all[job.from.Group()] = max(all[job.from.Group()], err.Error())
+		reasons := all[job.from.Group()]
+		if at, known := slices.BinarySearch(reasons, err.Error()); !known {
+			reasons = slices.Insert(reasons, at, err.Error())
+			all[job.from.Group()] = reasons[:min(len(reasons), maxLetterReasons)]
+		}
 	}
 	return all
 }
@@ -121,7 +129,7 @@ func (l *deadLetters) work() {
 		case coming != nil:
 			l.scheduleAfter(coming, job)
 		case err != nil:
-			l.env.Complain("dead letters can't be written; their records wait", "group", request.ShortName(job.group), "topic", job.from.Topic(), "partition", job.from.Index(), "error", err)
+			l.logFailure(job, err)
 			l.env.Clock.AfterFunc(letterPause, func() { l.schedule(job) })
 		case more || l.listed[job]:
 			l.ready = append(l.ready, job)

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"os"
 	"strconv"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node/nodetest"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // answers runs a command, which must end with the code and print the text, apart from its spacing.
@@ -133,4 +135,34 @@ func TestDescribeSaysThatWorkersGetNoSession(t *testing.T) {
 		}
 	}
 	answers(t, "group describe w", 0, "by the limit on sessions: the node refuses workers")
+}
+
+func TestTheStatusNamesEachReasonForWhichLettersWait(t *testing.T) {
+	long.Test(t)
+	single(t)
+	must(t, "", "topic", "create", "t", "-p", "2")
+	must(t, "job\n", "produce", "t", "--partition", "1")
+	ctx, cancel := context.WithTimeout(t.Context(), bound)
+	defer cancel()
+	for _, group := range []string{"a", "b"} {
+		must(t, "", "config", "alter", "group:"+group, "--set", "share.auto.offset.reset=earliest",
+			"--set", config.DeadLetterTopic+"=dlq."+group)
+		worker, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(BrokersVariable)), kgo.ShareGroup(group), kgo.ConsumeTopics("t"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		jobs := worker.PollFetches(ctx)
+		jobs.EachRecord(func(job *kgo.Record) { job.Ack(kgo.AckReject) })
+		worker.Close()
+		if err := jobs.Err(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	eventually(t, func() error {
+		_, out, _ := chronik(t, "", "cluster", "status")
+		if !strings.Contains(out, `of t-1 (topic "dlq.a"`) || !strings.Contains(out, `of t-1 (topic "dlq.b"`) {
+			return errors.New(out)
+		}
+		return nil
+	})
 }

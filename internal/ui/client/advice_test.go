@@ -1,6 +1,7 @@
 package client
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -49,5 +50,19 @@ func TestAClaimIsShownWithThePartitionsThatTheUserSees(t *testing.T) {
 	o.claims = claims{{Node: 4, Why: "two are needed", Needed: 2}}
 	if c, _ := o.Claim(4); c.Why != "two are needed; without a leader: a-0" {
 		t.Error(c.Why)
+	}
+}
+
+func TestEachReasonOfWaitingLettersHasItsOwnPartitions(t *testing.T) {
+	o := twoDown()
+	for i, topic := range strings.Fields("a b a a a b b") {
+		o.troubles.byNode[1] = append(o.troubles.byNode[1],
+			adminapi.Trouble{Cause: adminapi.LettersWait, Topic: topic, Partitions: []int32{0}, Detail: fmt.Sprint("reason ", i)})
+	}
+	got := fmt.Sprint(o.Report().Findings)
+	for _, want := range []string{"of a-0 (reason 0)", "of b-0 (reason 1)", "of a-0 (reason 4)", "of b-0 (for further reasons"} {
+		if !strings.Contains(got, want) || strings.Contains(got, "reason 5") {
+			t.Errorf("want %q, and five reasons: %s", want, got)
+		}
 	}
 }

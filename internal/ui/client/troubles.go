@@ -2,6 +2,7 @@ package client
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -74,7 +75,7 @@ func (o *Overview) upgraded() bool {
 
 // judgeTroubles adds a fault for each cause that is to be removed on a node.
 func (o *Overview) judgeTroubles(j *judge, n *Node) {
-	for _, cause := range []adminapi.Cause{adminapi.NoMemory, adminapi.Forbidden, adminapi.Unopened, adminapi.Fenced, adminapi.Recovering, adminapi.LettersWait} {
+	for _, cause := range []adminapi.Cause{adminapi.NoMemory, adminapi.Forbidden, adminapi.Unopened, adminapi.Fenced, adminapi.Recovering} {
 		var names Named
 		var one adminapi.Trouble
 		for _, t := range o.troubles.byNode[n.ID] {
@@ -107,11 +108,41 @@ func (o *Overview) judgeTroubles(j *judge, n *Node) {
 		case cause == adminapi.Fenced:
 			say("Check its disk. A damaged replica is replaced by itself while the others are a majority. If this stays, look for \"replica fenced\" in the node's log, and restart it.",
 				"can't trust its replicas of")
-		case cause == adminapi.Recovering:
-			say("They take no writes until then. It needs leaders for the internal topics, and ends within seconds once it has them.", "has not finished the recovery of")
 		default:
-			say("They are written as soon as that is corrected.", "can't write the dead letters of")
+			say("They take no writes until then. It needs leaders for the internal topics, and ends within seconds once it has them.", "has not finished the recovery of")
 		}
+	}
+	o.judgeLetters(j, n)
+}
+
+// maxLetterReasons is how many reasons for waiting dead letters get a fault of their own on a node.
+const maxLetterReasons = 5
+
+// judgeLetters adds a fault for each reason for which a node can't write dead letters.
+func (o *Overview) judgeLetters(j *judge, n *Node) {
+	waiting := map[string]Named{}
+	for _, t := range o.troubles.byNode[n.ID] {
+		if t.Cause == adminapi.LettersWait && o.topic(t.Topic) != nil {
+			for _, index := range t.Partitions {
+				waiting[t.Detail] = append(waiting[t.Detail], PartitionName(t.Topic, index))
+			}
+		}
+	}
+	say := func(names Named, reason string) {
+		j.bad(forPartitions("They are written as soon as that is corrected.", names),
+			"node %d can't write the dead letters of %s (%s)", n.ID, names, reason)
+	}
+	var rest Named
+	for i, reason := range slices.Sorted(maps.Keys(waiting)) {
+		if i < maxLetterReasons {
+			say(waiting[reason], reason)
+		} else {
+			rest = append(rest, waiting[reason]...)
+		}
+	}
+	if len(rest) > 0 {
+		slices.Sort(rest)
+		say(slices.Compact(rest), "for further reasons, which chronik group describe names")
 	}
 }
 

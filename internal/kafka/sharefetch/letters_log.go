@@ -1,0 +1,49 @@
+package sharefetch
+
+import (
+	"time"
+
+	"github.com/chronik-go/chronik/internal/kafka/request"
+)
+
+// In each failureInterval, up to maxLoggedFailures different failures get a line of their own.
+const (
+	failureInterval   = time.Minute
+	maxLoggedFailures = 20
+)
+
+// letterFailure is a reason for which the letters of a group are not written.
+type letterFailure struct{ group, reason string }
+
+// loggedFailures has the failures that were logged in the present interval.
+type loggedFailures struct {
+	began time.Time
+	all   map[letterFailure]bool
+}
+
+// add notes a failure. It reports whether that was noted before, or else whether there was room for it.
+func (l *loggedFailures) add(f letterFailure, now time.Time) (known, added bool) {
+	if l.all == nil || now.Sub(l.began) >= failureInterval {
+		*l = loggedFailures{now, map[letterFailure]bool{}}
+	}
+	if l.all[f] || len(l.all) == maxLoggedFailures {
+		return l.all[f], false
+	}
+	l.all[f] = true
+	return false, true
+}
+
+// logFailure logs why a job has failed. Jobs are tried again each second, and one group's repeats must
+// not crowd out the others. The caller holds jobsMu.
+func (l *deadLetters) logFailure(job letterJob, err error) {
+	known, added := l.logged.add(letterFailure{job.group, err.Error()}, l.env.Clock.Now())
+	if known {
+		return
+	}
+	log := l.env.Complain
+	if added {
+		log = l.env.Logger.Warn
+	}
+	log("dead letters can't be written; their records wait", "group", request.ShortName(job.group),
+		"topic", job.from.Topic(), "partition", job.from.Index(), "error", err)
+}
