@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
 
 // input reads and judges what a setting names: a URL, a file or a directory. It changes nothing,
@@ -60,6 +61,12 @@ func Check(cfg *config.Node, log *slog.Logger) (problems []config.Problem, doubt
 	}
 	for _, in := range n.inputs() {
 		found(in.flag, in.read(), true)
+	}
+	if err := objstore.CheckDirectory(n.stores.Own); err != nil {
+		doubts = append(doubts, "nothing can be uploaded to --remote-url: "+err.Error())
+	}
+	if err := objstore.CheckDirectory(n.stores.Foreign); err != nil {
+		doubts = append(doubts, "nothing can be restored from --restore-from: "+err.Error())
 	}
 	id, err := n.inspectDir()
 	found("", err, false)

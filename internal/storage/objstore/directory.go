@@ -34,6 +34,15 @@ func (d directory) exists() error {
 	return nil
 }
 
+// CheckDirectory returns an error if s is a directory that does not exist. It sends no request to
+// other stores, and s may be nil.
+func CheckDirectory(s Store) error {
+	if d, ok := s.(directory); ok {
+		return d.exists()
+	}
+	return nil
+}
+
 // Put implements Store.
 func (d directory) Put(_ context.Context, key string, data []byte) error {
 	if err := d.exists(); err != nil {

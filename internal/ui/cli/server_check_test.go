@@ -95,3 +95,18 @@ func TestCheckAndStartAgree(t *testing.T) {
 		t.Errorf("code %d, %s", code, errs)
 	}
 }
+
+func TestCheckNotesABucketsMissingDirectory(t *testing.T) {
+	dir := t.TempDir()
+	for flags, want := range map[string]int{
+		"--remote-url=file://DIR":                                               0,
+		"--remote-url=file://DIR/none":                                          1,
+		"--remote-url=file://DIR --restore --restore-from=file://DIR/none":      1,
+		"--remote-url=file://DIR/none --restore --restore-from=file://DIR/gone": 2,
+	} {
+		code, _, errs := check(strings.Fields(strings.ReplaceAll("--data-dir=DIR/data "+flags, "DIR", dir))...)
+		if code != 0 || strings.Count(errs, "create or mount the directory") != want {
+			t.Errorf("%s: code %d, want %d notes:\n%s", flags, code, want, errs)
+		}
+	}
+}
