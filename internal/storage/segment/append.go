@@ -208,13 +208,14 @@ func (a *appender) write(batches []byte) (n int, err error) {
 }
 
 // fits returns how many bytes of batches belong into the segment. An empty one takes at least one
-// batch. Its age is measured between timestamps or, if one is missing, by the clock.
+// batch. Its age is measured between timestamps. It is measured by the clock if one is missing, or
+// if the first lay far in the future, since no later record would then end the segment.
 func (a *appender) fits(batches []byte) (n int) {
 	size, first, most := a.s.row.End.Pos, a.s.row.First, a.s.maxAge(a.cfg)
 	for h, b := range batchesOf(batches) {
 		ts := seal.HeaderTime(h)
 		age := ts - first
-		if first < 0 || ts < 0 {
+		if first < 0 || ts < 0 || first-a.s.created.UnixMilli() > seal.PlausibleSpread {
 			age = a.now.Sub(a.s.created).Milliseconds()
 		}
 		if size == 0 {

@@ -110,3 +110,19 @@ func TestFilesThatNobodyReadsAreReused(t *testing.T) {
 		}
 	}
 }
+
+// A record comes each minute for a day, and segment.ms and local.retention.ms are an hour.
+func TestATimestampInTheFutureDoesNotKeepTheActiveSegmentOpen(t *testing.T) {
+	const minutes = 24 * 60
+	recent := func(first int64) int64 {
+		r := inMemory(Config{SegmentBytes: 64 << 20, SegmentAge: time.Hour}).add(stamped(first))
+		for range minutes {
+			r.clock.Advance(time.Minute)
+			r.add(stamped(r.clock.Now().UnixMilli()))
+		}
+		return r.State().End - (Uploads{r.Log}).RecentStart(r.clock.Now(), oneHour)
+	}
+	if usual, got := recent(t0), recent(2*t0); got > usual+60 {
+		t.Errorf("%d of %d records stay on the node, and %d without the record from the future", got, minutes+1, usual)
+	}
+}
