@@ -8,7 +8,7 @@ import (
 )
 
 // The functions in this file write and read the producers' parts of a partition's encoded state.
-// The type state of package producers describes the bytes, and the versions that have each part.
+// The type state of package partition describes the bytes, and the versions that have each part.
 
 // These are sizes in an encoded state, in bytes.
 const (
@@ -161,7 +161,8 @@ func (t *Table) DecodeTransactions(b []byte) (rest []byte, err error) {
 		if n == nil || n.txn.known() || !x.known() || b[8] > 1 || x.first < 0 || x.ended < 0 || x.endedAt < 0 {
 			return nil, fmt.Errorf("%w: transactions of producer %d", ErrMalformed, int64(be.Uint64(b)))
 		}
-		if n.txn = x; x.open {
+		n.txn = x
+		if x.open {
 			t.open = append(t.open, openTransaction{n.id, x.first})
 		}
 		b = b[transactionSize:]
@@ -219,7 +220,8 @@ func (t *Table) DecodeArchive(b []byte, count int, expired uint64) (rest []byte,
 		b = b[4+size:]
 	}
 	for n := t.root.next; n != &t.root; n = n.next {
-		if n.archived = t.quiet.find(n.id, &t.found); n.archived {
+		n.archived = t.quiet.find(n.id, &t.found)
+		if n.archived {
 			t.outdated++
 		}
 	}

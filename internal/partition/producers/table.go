@@ -118,7 +118,8 @@ func (t *Table) newest(n int) []Producer {
 		out = slices.Delete(out, 0, max(0, len(out)-n))
 	}
 	t.Each(func(q *Producer) {
-		if out = append(out, *q); len(out) >= 2*n+DefaultMaxActive {
+		out = append(out, *q)
+		if len(out) >= 2*n+DefaultMaxActive {
 			cut()
 		}
 	})
@@ -149,7 +150,8 @@ func (t *Table) touch(id int64, epoch int16, index uint64) *node {
 	n := t.byID[id]
 	if n == nil {
 		n = &node{Producer: Producer{id: id, epoch: epoch}}
-		if n.archived = t.quiet.find(id, &t.found); n.archived {
+		n.archived = t.quiet.find(id, &t.found)
+		if n.archived {
 			t.outdated++
 			if t.found.lastIndex > t.expired {
 				n.Producer = t.found

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -74,10 +73,13 @@ func (s *Service) replaceImage(ctx context.Context, last int64, now time.Time) e
 	if err != nil {
 		return err
 	}
-	img, readErr := s.Controller.Read(ctx)
-	state := s.Tier.Refresh(ctx)
-	if err := cmp.Or(readErr, state.Err); err != nil {
+	img, err := s.Controller.Read(ctx)
+	if err != nil {
 		return err
+	}
+	state := s.Tier.Refresh(ctx)
+	if state.Err != nil {
+		return state.Err
 	}
 	for _, t := range deletedTieredTopics(oldTopics, img) {
 		if err := s.noteDeleted(ctx, t); err != nil {

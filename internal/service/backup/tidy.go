@@ -88,12 +88,23 @@ func (s *Service) tidy(ctx context.Context) error {
 // planTidy lists the bucket for decideTidy. It reads the metadata afterwards, so that they know
 // every listed topic, and checks last that this cluster still owns the bucket.
 func (s *Service) planTidy(ctx context.Context) (tidyPlan, error) {
-	_, leftovers, backupsErr := objformat.ListBackups(ctx, s.store)
-	folders, foldersErr := objstore.Names(ctx, s.store, objformat.Topics)
-	notes, notesErr := objstore.Names(ctx, s.store, objformat.DeletedTopics)
-	img, readErr := s.Controller.Read(ctx)
-	state := s.Tier.Refresh(ctx)
-	if err := cmp.Or(backupsErr, foldersErr, notesErr, readErr, state.Err); err != nil {
+	_, leftovers, err := objformat.ListBackups(ctx, s.store)
+	if err != nil {
+		return tidyPlan{}, err
+	}
+	folders, err := objstore.Names(ctx, s.store, objformat.Topics)
+	if err != nil {
+		return tidyPlan{}, err
+	}
+	notes, err := objstore.Names(ctx, s.store, objformat.DeletedTopics)
+	if err != nil {
+		return tidyPlan{}, err
+	}
+	img, err := s.Controller.Read(ctx)
+	if err != nil {
+		return tidyPlan{}, err
+	}
+	if err := s.Tier.Refresh(ctx).Err; err != nil {
 		return tidyPlan{}, err
 	}
 	plan := decideTidy(folders, notes, func(id uuid.UUID) bool { return img.TopicsByID.At(id) != nil })

@@ -10,8 +10,8 @@
 //     groups, and waits for the last records before a planned promotion.
 //   - The finisher also works on the controller's node. It opens promoted topics to clients.
 //
-// The decisions are functions that neither wait nor write. The code around them collects their input
-// and executes their results.
+// The decisions are functions that do not wait, and change only the values that they are given. The
+// code around them collects their input and executes their results.
 //
 //   - What is copied: selectTopics, configChange, planACLs and offsetPass.convert.
 //   - Whether the source has diverged from a mirror: converter.convert, checkSameBatch and checkRange.

@@ -128,9 +128,10 @@ func (j *job) finishPin(ctx context.Context, pin *pinRequest) error {
 		return nil
 	}
 	done := saved.Pin(objformat.PinName(pin.backup, saved.List.Version))
-	putErr := objformat.Put(ctx, j.s.store, j.t.Folder().Key(done.Name), saved)
-	confirmErr := j.confirmLeadership(ctx)
-	if err := cmp.Or(putErr, confirmErr); err != nil {
+	if err := objformat.Put(ctx, j.s.store, j.t.Folder().Key(done.Name), saved); err != nil {
+		return err
+	}
+	if err := j.confirmLeadership(ctx); err != nil {
 		return err
 	}
 	j.answerPin(pin, &done, "")

@@ -1,7 +1,6 @@
 package tier
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"hash/crc64"
@@ -37,9 +36,12 @@ func backupsWithoutPin(before []objformat.Backup, pins []string, after []objform
 func (s *Service) sweepPins(ctx context.Context, f objformat.Folder) ([]objformat.List, error) {
 	before := s.BucketState().Backups
 	// A backup exists before its pins do, so the backups must be listed after the pins.
-	names, pinsErr := objstore.Names(ctx, s.store, f.Key(objformat.Pins))
-	after, stateErr := s.readState(ctx)
-	if err := cmp.Or(pinsErr, stateErr); err != nil {
+	names, err := objstore.Names(ctx, s.store, f.Key(objformat.Pins))
+	if err != nil {
+		return nil, err
+	}
+	after, err := s.readState(ctx)
+	if err != nil {
 		return nil, err
 	}
 
