@@ -24,9 +24,9 @@ func openOperations(kind ResourceType, name string) Operations {
 	return allOperations
 }
 
-// Open says whether everyone may read a topic for the lack of ACLs (AllowUncovered).
-func (p *Policy) Open(topic string) bool {
+// Open says whether everyone may read a topic, or join a group, for the lack of ACLs (AllowUncovered).
+func (p *Policy) Open(kind ResourceType, name string) bool {
 	covered := false
-	p.ACLs.each(Topic, topic, func(rules) { covered = true })
-	return p.AllowUncovered && !covered && openOperations(Topic, topic).Has(Read)
+	p.ACLs.each(kind, name, func(rules) { covered = true })
+	return p.AllowUncovered && !covered && openOperations(kind, name).Has(Read)
 }

@@ -51,7 +51,8 @@ func (b *Broker) checkDirector(ctx context.Context, rc *request.Context, img *me
 	if !directsLetters(a.edits, after) {
 		return metadata.Director{}, nil
 	}
-	if letters := after.String(config.DeadLetterTopic); letters != "" {
+	letters := after.String(config.DeadLetterTopic)
+	if letters != "" || after.Bool(config.DeadLetterCopy) {
 		if err := b.mayDirect(ctx, rc, a.name, letters); err != nil {
 			return metadata.Director{}, err
 		}
@@ -64,11 +65,12 @@ func (b *Broker) checkDirector(ctx context.Context, rc *request.Context, img *me
 }
 
 // mayDirect returns the error for a client that wants a group's dead letters in a topic, or nil.
+// letters is empty if the client turns copies on before the group has such a topic.
 func (b *Broker) mayDirect(ctx context.Context, rc *request.Context, group, letters string) error {
 	if rc.Policy == nil || rc.Policy.Super[rc.Who.Principal] {
 		return nil
 	}
-	if !b.guard.May(rc.Subject, auth.Write, auth.Topic, letters) {
+	if letters != "" && !b.guard.May(rc.Subject, auth.Write, auth.Topic, letters) {
 		return request.Coded(kerr.TopicAuthorizationFailed, fmt.Sprintf("Directing dead letters to %s needs the permission Write on that topic.", request.ShortName(letters)))
 	}
 	for _, jobs := range b.topicsOfJobs(ctx, group) {

@@ -46,16 +46,33 @@ func (r letterRoute) refusal(img *metadata.Image, layers config.Layers, policy *
 		if !may(as, auth.Read, auth.Topic, r.jobs) {
 			return fmt.Errorf(lacks, d.Principal, request.ShortName(r.group), auth.Read, r.jobs)
 		}
+		if err := r.missingACL(policy); err != nil {
+			return err
+		}
 	}
 	t := img.Topics.At(r.letters)
 	if t == nil && strings.EqualFold(layers.BrokerValue(config.DeadLetterAutoCreate), "true") {
-		if directed && r.copies && access.Enforced(policy) && policy.Open(r.letters) && !policy.Open(r.jobs) {
-			return fmt.Errorf("topic %q needs an ACL before it is created, or everyone could read the jobs there", request.ShortName(r.letters))
-		}
 		return nil
 	}
 	if t == nil || t.OfRegistry() || t.Mirror.ReadOnly() || !layers.Topic(t.Configs).Bool(config.DeadLetterEnable) {
 		return fmt.Errorf("topic %q must exist, with %s=true", request.ShortName(r.letters), config.DeadLetterEnable)
+	}
+	return nil
+}
+
+// missingACL says why the route would let everyone pass the ACLs of one of its topics, or returns nil.
+// That takes allow.everyone.if.no.acl.found, under which the director's own rights prove too little.
+func (r letterRoute) missingACL(policy *auth.Policy) error {
+	if !access.Enforced(policy) {
+		return nil
+	}
+	openLetters := policy.Open(auth.Topic, r.letters)
+	switch {
+	case openLetters && r.copies && !policy.Open(auth.Topic, r.jobs):
+		return fmt.Errorf("topic %q needs an ACL, or everyone could read the jobs there", request.ShortName(r.letters))
+	case !openLetters && policy.Open(auth.Group, r.group):
+		return fmt.Errorf("group %q needs an ACL, or everyone could join it and write letters to topic %q",
+			request.ShortName(r.group), request.ShortName(r.letters))
 	}
 	return nil
 }

@@ -1,0 +1,48 @@
+package sharefetch
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/auth"
+)
+
+func TestLettersWaitForTheACLThatTheirRouteLacks(t *testing.T) {
+	group := auth.Resource{Type: auth.Group, Name: "g", Pattern: auth.Literal}
+	jobs := auth.Resource{Type: auth.Topic, Name: "jobs", Pattern: auth.Literal}
+	letters := auth.Resource{Type: auth.Topic, Name: "dlq.jobs", Pattern: auth.Literal}
+	for _, c := range []struct {
+		name    string
+		covered []auth.Resource
+		copies  bool
+		want    string // the beginning of the error, or "" for none
+	}{
+		{"nothing has an ACL", nil, true, ""},
+		{"everything has one", []auth.Resource{group, jobs, letters}, true, ""},
+		{"everyone may write jobs", []auth.Resource{group, letters}, true, ""},
+		{"open letters have no copies", []auth.Resource{group, jobs}, false, ""},
+		{"open letters have copies", []auth.Resource{group, jobs}, true, `topic "dlq.jobs" needs an ACL`},
+		{"an open group has copies", []auth.Resource{jobs, letters}, true, `group "g" needs an ACL`},
+		{"an open group has no copies", []auth.Resource{letters}, false, `group "g" needs an ACL`},
+	} {
+		var rules []auth.ACL
+		for _, r := range c.covered {
+			rules = append(rules, auth.ACL{
+				Resource: r, Principal: "User:ann", Host: auth.Wildcard, Operation: auth.All, Permission: auth.Allow,
+			})
+		}
+		acls := new(auth.ACLs).With(rules, nil)
+		route := letterRoute{group: group.Name, jobs: jobs.Name, letters: letters.Name, copies: c.copies}
+
+		err := route.missingACL(&auth.Policy{ACLs: acls, AllowUncovered: true})
+		if (err == nil) != (c.want == "") || !strings.HasPrefix(fmt.Sprint(err), c.want) {
+			t.Errorf("%s: got %v, want %q", c.name, err, c.want)
+		}
+		for _, policy := range []*auth.Policy{nil, {ACLs: acls}, {ACLs: acls, AllowUncovered: true, Trial: true}} {
+			if err := route.missingACL(policy); err != nil {
+				t.Errorf("%s, with the policy %+v: %v", c.name, policy, err)
+			}
+		}
+	}
+}
