@@ -180,8 +180,13 @@ func addFields(set map[string]bool, fields []ast.Expr) {
 	}
 }
 
-// text returns the value of a string literal.
+// text returns the value of a string literal, or of a sum of them.
 func text(e ast.Expr) (string, bool) {
+	if sum, ok := e.(*ast.BinaryExpr); ok && sum.Op == token.ADD {
+		left, leftOK := text(sum.X)
+		right, rightOK := text(sum.Y)
+		return left + right, leftOK && rightOK
+	}
 	lit, ok := e.(*ast.BasicLit)
 	if !ok || lit.Kind != token.STRING {
 		return "", false
