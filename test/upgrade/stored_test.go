@@ -167,7 +167,11 @@ func TestWriteDirectories(t *testing.T) {
 // segments and checkpoints, and the rest in its write-ahead log.
 func writeDirectory(t *testing.T, end string) {
 	dir := t.TempDir()
-	c := newClusterOf(t, older, dir, 1, "--kafka-config", "transaction.state.log.num.partitions=3")
+	var flags []string
+	if older.release > v010 { // The first release has no transactions.
+		flags = []string{"--kafka-config", "transaction.state.log.num.partitions=3"}
+	}
+	c := newClusterOf(t, older, dir, 1, flags...)
 	n := c.Nodes[0]
 	was := acknowledged{Features: prepareFeatures(c)}
 	c.startAll()
