@@ -45,9 +45,10 @@ func (b *Broker) executeBucketCommand(ctx context.Context, rc *request.Context, 
 		err = b.cfg.Backups.Execute(ctx, cmd)
 	}
 	var result adminapi.BucketResult
-	if log := (changeLog{b: b, rc: rc}); err != nil {
+	if err != nil {
 		result.Error = err.Error()
 	} else {
+		log := changeLog{b: b, rc: rc}
 		log.Info("an order about backups was carried out", "order", fmt.Sprintf("%+.250v", cmd))
 	}
 	adminapi.Put(to, adminapi.BucketTag, result)

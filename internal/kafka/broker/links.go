@@ -49,9 +49,10 @@ func (b *Broker) executeLinkCommand(ctx context.Context, rc *request.Context, fr
 	if p := b.guard.Policy(); cmd.Settings.ACLs && (p == nil || p.Trial) {
 		result.Notes = append(result.Notes, "this cluster does not enforce ACLs, so every client may read the mirrors: create the users, and run chronik acl mode enforce")
 	}
-	if log := (changeLog{b: b, rc: rc}); err != nil {
+	if err != nil {
 		result.Error = *request.MessageOf(err)
 	} else if cmd.Execute {
+		log := changeLog{b: b, rc: rc}
 		log.Info("an order about a link was carried out", "order", fmt.Sprintf("%.1000s", text))
 		ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, configsVisible)
 		defer cancel()

@@ -58,7 +58,9 @@ func (c *produceCall) resend(ctx context.Context, round int) bool {
 		return false
 	}
 	c.mu.Lock()
-	c.left, c.done, c.broke = int32(len(todo)), make(chan struct{}), false
+	c.left = int32(len(todo))
+	c.done = make(chan struct{})
+	c.broke = false
 	for _, i := range todo {
 		c.slots[i].finished = false
 	}

@@ -71,7 +71,8 @@ type shareConfig struct {
 }
 
 func (e *Engine) config(img *metadata.Image, id string) *shareConfig {
-	known, set := e.configs.Of(img, func() *sync.Map { return &sync.Map{} }), img.GroupConfigs.At(id)
+	known := e.configs.Of(img, func() *sync.Map { return &sync.Map{} })
+	set := img.GroupConfigs.At(id)
 	if len(set) == 0 {
 		id = ""
 	}
@@ -80,11 +81,18 @@ func (e *Engine) config(img *metadata.Image, id string) *shareConfig {
 	}
 	l := e.cfg.ConfigLayers(img)
 	v := l.Group(set)
-	c := &shareConfig{Values: v, renew: v.Bool(config.ShareRenew), maxSessions: int(l.BrokerNumber(config.ShareMaxSessions)), Settings: share.Settings{
-		LockDuration: v.Duration(config.ShareLockDuration), DeliveryLimit: int16(v.Int(config.ShareDeliveryLimit)),
-		MaxLocks: v.Int(config.ShareMaxLocks), Delay: v.Duration(config.ShareRedeliveryDelay),
-		Committed: v.String(config.ShareIsolation) == "read_committed",
-	}}
+	c := &shareConfig{
+		Values:      v,
+		renew:       v.Bool(config.ShareRenew),
+		maxSessions: int(l.BrokerNumber(config.ShareMaxSessions)),
+		Settings: share.Settings{
+			LockDuration:  v.Duration(config.ShareLockDuration),
+			DeliveryLimit: int16(v.Int(config.ShareDeliveryLimit)),
+			MaxLocks:      v.Int(config.ShareMaxLocks),
+			Delay:         v.Duration(config.ShareRedeliveryDelay),
+			Committed:     v.String(config.ShareIsolation) == "read_committed",
+		},
+	}
 	known.Store(id, c)
 	return c
 }
