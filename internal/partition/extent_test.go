@@ -2,6 +2,7 @@ package partition
 
 import (
 	"bytes"
+	"math"
 	"path/filepath"
 	"testing"
 	"time"
@@ -184,4 +185,30 @@ func TestEachBurstDoesNotCostASegment(t *testing.T) {
 		t.Errorf("%d bytes are in %d segments, and at most %d are needed", l.Size(), n, most)
 	}
 	s.close()
+}
+
+// No later timestamp ends a file that begins in the future, so the clock must.
+func TestATimestampInTheFutureDoesNotKeepABusyPartitionsFileOpen(t *testing.T) {
+	const age = 100 * time.Millisecond
+	c := newRealCluster(t, 1, 1, func(o *wal.Options, l *Limits, cfg *TopicConfig) {
+		writtenOnce(o, l, cfg)
+		l.FlushInterval = time.Hour
+		cfg.Segment.SegmentAge = age
+		cfg.TimestampAfterMaxMs = math.MaxInt64
+	})
+	n, p := c.leader(0)
+	future := time.Now().AddDate(1, 0, 0).UnixMilli()
+	eventually(t, "records are written once", func() bool {
+		c.mustProduce(0, batchSpec{ts: future})
+		return n.log.Stats().ExtentBytes > 0
+	})
+	files, began := len(logFiles(t, p)), time.Now()
+	eventually(t, "a record comes after segment.ms", func() bool {
+		now := time.Now()
+		c.mustProduce(0, batchSpec{ts: now.UnixMilli()})
+		return now.Sub(began) > 2*age
+	})
+	if len(logFiles(t, p)) == files {
+		t.Error("segment.ms has not ended the file")
+	}
 }
