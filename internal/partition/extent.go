@@ -18,14 +18,15 @@ func (p *Partition) Place(data []byte, size int64) wal.Placement {
 		return wal.NotKept
 	}
 	cfg := p.m.topicConfig(p.topic).Segment
+	now := p.m.cfg.Clock.Now()
 	if size == 0 {
-		begun, err := segment.BeginFilling(data)
+		begun, err := segment.BeginFilling(data, now)
 		if err != nil || cfg.SegmentBytes < p.m.cfg.Limits.ExtentSegment {
 			return wal.AnotherFile
 		}
 		p.filling = begun
 	}
-	if !p.filling.Takes(data, size, cfg) {
+	if !p.filling.Takes(data, size, cfg, now) {
 		return wal.AnotherFile
 	}
 	if p.upkeep.unread() {

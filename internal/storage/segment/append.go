@@ -208,16 +208,12 @@ func (a *appender) write(batches []byte) (n int, err error) {
 }
 
 // fits returns how many bytes of batches belong into the segment. An empty one takes at least one
-// batch. Its age is measured between timestamps. It is measured by the clock if one is missing, or
-// if the first lay far in the future, since no later record would then end the segment.
+// batch.
 func (a *appender) fits(batches []byte) (n int) {
 	size, first, most := a.s.row.End.Pos, a.s.row.First, a.s.maxAge(a.cfg)
 	for h, b := range batchesOf(batches) {
 		ts := seal.HeaderTime(h)
-		age := ts - first
-		if first < 0 || ts < 0 || first-a.s.created.UnixMilli() > seal.PlausibleSpread {
-			age = a.now.Sub(a.s.created).Milliseconds()
-		}
+		age := segmentAge(first, ts, a.s.created, a.now)
 		if size == 0 {
 			first = ts
 		} else if size+int64(len(b)) > a.cfg.SegmentBytes || age > most {
@@ -226,6 +222,16 @@ func (a *appender) fits(batches []byte) (n int) {
 		size, n = size+int64(len(b)), n+len(b)
 	}
 	return n
+}
+
+// segmentAge returns the age of a segment or an extent, in ms. It is measured between the timestamps
+// of the first batch and the next one. It is measured by the clock if one is missing, or if the first
+// lay far in the future, since no later record would then end the segment.
+func segmentAge(first, next int64, created, now time.Time) int64 {
+	if first < 0 || next < 0 || first-created.UnixMilli() > seal.PlausibleSpread {
+		return now.Sub(created).Milliseconds()
+	}
+	return next - first
 }
 
 // maxAge returns segment.ms less a part of segment.jitter.ms, in ms. The segment's id chooses the

@@ -113,14 +113,15 @@ func TestNothingStaysBehindTheCommittedBatchesOfAnExtent(t *testing.T) {
 func TestAnExtentEndsWhereASegmentWould(t *testing.T) {
 	cfg := Config{SegmentBytes: 1000, SegmentAge: time.Minute}
 	next, late := must(stamped(t0+60_000).Build()), must(stamped(t0+60_001).Build())
-	f, rest := must(BeginFilling(must(stamped(t0).Build()))), cfg.SegmentBytes-int64(len(next))
-	if !f.Takes(next, rest, cfg) || f.Takes(next, rest+1, cfg) {
+	now := time.UnixMilli(t0)
+	f, rest := must(BeginFilling(must(stamped(t0).Build()), now)), cfg.SegmentBytes-int64(len(next))
+	if !f.Takes(next, rest, cfg, now) || f.Takes(next, rest+1, cfg, now) {
 		t.Error("it does not end at segment.bytes")
 	}
-	if f.Takes(late, 100, cfg) || f.Takes(slices.Concat(next, late), 100, cfg) || !f.Takes(late, 100, Config{}) {
+	if f.Takes(late, 100, cfg, now) || f.Takes(slices.Concat(next, late), 100, cfg, now) || !f.Takes(late, 100, Config{}, now) {
 		t.Error("it does not end at segment.ms")
 	}
-	if _, err := BeginFilling(next[:9]); err == nil || f.Takes(next[:len(next)-1], 100, cfg) {
+	if _, err := BeginFilling(next[:9], now); err == nil || f.Takes(next[:len(next)-1], 100, cfg, now) {
 		t.Error("it takes a part of a batch")
 	}
 }

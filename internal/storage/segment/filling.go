@@ -1,27 +1,35 @@
 package segment
 
 import (
+	"time"
+
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/storage/segment/seal"
 )
 
 // Filling lets a partition end an extent at the limits at which a segment would end. It is the
 // state of the extent that is being written.
-type Filling struct{ timestamp int64 }
+type Filling struct {
+	timestamp int64 // of its first batch
+	began     time.Time
+}
 
 // BeginFilling returns the Filling of an extent that begins with these batches.
-func BeginFilling(batches []byte) (Filling, error) {
+func BeginFilling(batches []byte, now time.Time) (Filling, error) {
 	h, err := record.CheckHeader(batches)
-	return Filling{seal.HeaderTime(h)}, err
+	return Filling{seal.HeaderTime(h), now}, err
 }
 
 // Takes reports whether a segment that begins with f and has size bytes may hold the next batches
 // as well.
-func (f Filling) Takes(batches []byte, size int64, cfg Config) bool {
+func (f Filling) Takes(batches []byte, size int64, cfg Config, now time.Time) bool {
 	cfg = cfg.WithDefaults()
 	for rest := batches; len(rest) > 0; {
 		h, err := record.CheckHeader(rest)
-		if err != nil || h.Size() > len(rest) || f.timestamp >= 0 && seal.HeaderTime(h)-f.timestamp > cfg.SegmentAge.Milliseconds() {
+		if err != nil || h.Size() > len(rest) {
+			return false
+		}
+		if segmentAge(f.timestamp, seal.HeaderTime(h), f.began, now) > cfg.SegmentAge.Milliseconds() {
 			return false
 		}
 		rest = rest[h.Size():]
