@@ -50,7 +50,9 @@ func (j *jobs) grant(acls ...auth.ACL) {
 func (j *jobs) revoke(a auth.ACL) {
 	j.t.Helper()
 	filter := auth.Everything
-	filter.Name, filter.Operation = &a.Resource.Name, a.Operation
+	filter.Name = &a.Resource.Name
+	filter.Operation = a.Operation
+	filter.Principal = new(string(a.Principal))
 	j.decided(j.nodes[0].core.Load().controller.DeleteACLs(testContext(j.t), []auth.Filter{filter})[0].Err)
 }
 

@@ -112,3 +112,44 @@ func TestTurningCopiesOnBeforeThereIsATopicNeedsReadOnTheJobsToo(t *testing.T) {
 	j.grant(readJobs)
 	j.want("the same with Read", j.setAsClient(j.nodes[0], false, config.DeadLetterCopy, "true"), nil)
 }
+
+// The operator does what the status asks for. The other team had rejected its job before that.
+func TestAnACLOnTheGroupReleasesNoLettersOfThoseWhoHadJoinedIt(t *testing.T) {
+	long.Test(t)
+	j := startJobs(t, newTestCluster(t, 1, quickShares, steady), 1)
+	createTopics(t, j.c, 1, 1, "mails", "dlq.mails")
+	alter(t, j.nodes, "dlq.mails", set(config.DeadLetterEnable, "true"))
+	j.grant(rightOfAlice(auth.All, "mails"), rightOfAlice(auth.All, "dlq.mails"))
+	j.enforceOnly(true)
+	j.directAsAlice(map[string]string{config.DeadLetterTopic: "dlq.mails", config.DeadLetterCopy: "true"})
+	j.send(1)
+	j.subscribe()
+	j.rejectFirst()
+	j.awaitWaitingLetters(`group "g" needs an ACL`)
+
+	ownGroup := right(auth.All, auth.Group, "g")
+	ownGroup.Principal = alice
+	j.grant(ownGroup, right(auth.Describe, auth.Group, "g"))
+	j.awaitWaitingLetters(`topic "jobs" needs an ACL`)
+	j.want("progress", j.progress(), "[0+0]")
+}
+
+// The other team may not read the jobs, and turns the copies on while the group has none.
+func TestTurningCopiesOnBeforeThereAreJobsShowsNoJobsEither(t *testing.T) {
+	long.Test(t)
+	j := startUndirectedJobs(t, 1)
+	j.enforceACLs(false)
+	j.grant(rightOfAlice(auth.Read, "jobs"), rightOfAlice(auth.Write, "dlq.jobs"), right(auth.Read, auth.Topic, "dlq.jobs"))
+	j.want("turning copies on", j.setAsClient(j.nodes[0], false, config.DeadLetterCopy, "true"), nil)
+	j.grant(readJobs) // For a moment the clients stand for alice's workers.
+	j.subscribe()
+	j.directAsAlice(map[string]string{config.DeadLetterTopic: "dlq.absent"}) // So the letter has to wait.
+	j.grant(rightOfAlice(auth.Write, "dlq.absent"))
+	j.rejectFirst()
+	j.revoke(readJobs)
+
+	j.directAsAlice(map[string]string{config.DeadLetterTopic: "dlq.jobs"})
+	j.awaitWaitingLetters("User:ANONYMOUS has turned on the copies")
+	j.directAsAlice(map[string]string{config.DeadLetterCopy: "true"})
+	j.want("the letter, once alice asks for copies herself", consume(t, j.nodes, "dlq.jobs", 0, 1)[0], "job 0")
+}

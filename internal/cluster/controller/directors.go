@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/chronik-go/chronik/internal/auth"
@@ -9,20 +10,33 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// directorAfter returns the stored form of a group's metadata.Director after a change, or "" for
-// none. forAll has the configs for all brokers before the change, and topic is the group's topic
-// for dead letters after it.
-func directorAfter(forAll map[string]string, ch *controllerpb.AskAlterConfigs_Change, topic string) string {
-	if topic == "" {
-		return ""
+// directorAfter returns a group's metadata.Director after a change, or the zero value for none.
+// configs are the group's own after the change.
+func directorAfter(before metadata.Director, ch *controllerpb.AskAlterConfigs_Change, configs map[string]string) metadata.Director {
+	topic := strings.TrimSpace(configs[config.DeadLetterTopic])
+	asking := auth.Principal(ch.DirectorPrincipal) // It is empty unless the change directs the letters.
+
+	var after metadata.Director
+	switch {
+	case topic == "":
+	case asking != "":
+		after = metadata.Director{Principal: asking, Host: ch.DirectorHost, Topic: topic}
+	case before.Topic == topic:
+		after = before
 	}
-	if len(ch.DirectorPrincipal) > 0 {
-		return metadata.Director{Principal: auth.Principal(ch.DirectorPrincipal), Host: ch.DirectorHost, Topic: topic}.Encode()
+
+	setsCopies := slices.ContainsFunc(ch.Ops, func(op *controllerpb.AskAlterConfigs_Op) bool {
+		return op.Name == config.DeadLetterCopy
+	})
+	switch {
+	case !strings.EqualFold(strings.TrimSpace(configs[config.DeadLetterCopy]), "true"):
+		after.Copier = metadata.Copier{}
+	case asking != "" && setsCopies:
+		after.Copier = metadata.Copier{Principal: asking, Host: ch.DirectorHost}
+	default:
+		after.Copier = before.Copier
 	}
-	if _, stays := metadata.DirectorOf(forAll, ch.Resource, topic); stays {
-		return forAll[metadata.DirectorPrefix+ch.Resource]
-	}
-	return ""
+	return after
 }
 
 // updateDirector adds to directors what the update u of a group's configs changes of its director.
@@ -31,8 +45,11 @@ func (r *round) updateDirector(directors *controllerpb.ConfigUpdate, ch *control
 	const framing = 16
 	forAll := r.b.BrokerConfigs(-1)
 	name := metadata.DirectorPrefix + u.Group
-	topic := strings.TrimSpace(updated(r.b.GroupConfigs(u.Group), u)[config.DeadLetterTopic])
-	want := directorAfter(forAll, ch, topic)
+	after := directorAfter(metadata.StoredDirector(forAll, u.Group), ch, updated(r.b.GroupConfigs(u.Group), u))
+	want := ""
+	if after != (metadata.Director{}) {
+		want = after.Encode()
+	}
 	switch want {
 	case forAll[name]:
 		return 0

@@ -24,6 +24,7 @@ func TestDirectorFollowsTheTopicForDeadLetters(t *testing.T) {
 		want   auth.Principal
 	}{
 		{"copies without a topic", by("User:ann", set(config.DeadLetterCopy, "true")), nil, ""},
+		{"no copies", by("", set(config.DeadLetterCopy, "false")), nil, ""},
 		{"a topic", by("User:ann", set(config.DeadLetterTopic, " dlq.a")), nil, "User:ann"},
 		{"the same topic", by("User:bob", set(config.DeadLetterTopic, " dlq.a")), nil, "User:bob"},
 		{"a refused change", by("User:ann", set(config.DeadLetterTopic, "__a")), ErrInvalidConfig, "User:bob"},
@@ -39,11 +40,40 @@ func TestDirectorFollowsTheTopicForDeadLetters(t *testing.T) {
 		img := fc.nodes[0].machine.Image()
 		forAll, configs := img.BrokerConfigs[-1], img.GroupConfigs.At("g")
 		d, _ := metadata.DirectorOf(forAll, "g", config.Layers{}.Group(configs).String(config.DeadLetterTopic))
-		if _, isStored := forAll[stored]; d.Principal != step.want || isStored != (step.want != "") {
+		wantStored := step.want != "" || configs[config.DeadLetterCopy] == "true"
+		if _, isStored := forAll[stored]; d.Principal != step.want || isStored != wantStored {
 			t.Fatalf("%s: the director is %q, want %q; stored: %v", step.what, d.Principal, step.want, forAll)
 		}
 		if shown := (config.Layers{Cluster: forAll}).DescribeClusterDefault(nil); len(shown) > 0 {
 			t.Errorf("%s: clients see %v", step.what, shown)
+		}
+	}
+}
+
+func TestCopierStaysUntilTheCopiesAreSetAgain(t *testing.T) {
+	fc := newFakeCluster(t, testImage(3), 1)
+	for _, step := range []struct {
+		what string
+		by   auth.Principal
+		op   config.Op
+		want auth.Principal
+	}{
+		{"copies without a topic", "User:eve", set(config.DeadLetterCopy, " TRUE"), "User:eve"},
+		{"a topic", "User:ann", set(config.DeadLetterTopic, "dlq.a"), "User:eve"},
+		{"no topic", "", unset(config.DeadLetterTopic), "User:eve"},
+		{"another topic", "User:ann", set(config.DeadLetterTopic, "dlq.b"), "User:eve"},
+		{"copies again", "User:bob", set(config.DeadLetterCopy, "true"), "User:bob"},
+		{"no copies", "", unset(config.DeadLetterCopy), ""},
+	} {
+		change := ConfigChange{
+			Resource: Resource{ResourceGroup, "g"},
+			Ops:      []config.Op{step.op},
+			Director: metadata.Director{Principal: step.by},
+		}
+		wantErr(t, step.what, fc.ctl(1).AlterConfigs(testContext(t), []ConfigChange{change}, false)[0].Err, nil)
+		d := metadata.StoredDirector(fc.nodes[0].machine.Image().BrokerConfigs[-1], "g")
+		if d.Copier.Principal != step.want {
+			t.Fatalf("%s: the copier is %q, want %q", step.what, d.Copier.Principal, step.want)
 		}
 	}
 }

@@ -15,6 +15,15 @@ type Director struct {
 	// Topic is the topic for the letters. The Director does not count for another one, which a
 	// leader of release 0.4.0 may have stored since.
 	Topic string `json:"topic"`
+	// Copier is the zero value unless the letters have copies. It stays when another user sets the topic.
+	Copier Copier `json:"copier,omitzero"`
+}
+
+// Copier is the user who has turned on the copies of the jobs in a group's dead letters. That user
+// needs Read on the jobs too, or a later Director would show them the jobs unawares.
+type Copier struct {
+	Principal auth.Principal `json:"principal"`
+	Host      string         `json:"host"`
 }
 
 // DirectorPrefix and a group's id are the name under which its Director is stored, as JSON, among
@@ -29,10 +38,21 @@ func (d Director) Encode() string {
 	return string(text)
 }
 
+// StoredDirector returns what the configs for all brokers hold for a group, or the zero value. Only
+// its Copier is set while the group has no topic for dead letters.
+func StoredDirector(forAll map[string]string, group string) Director {
+	var d Director
+	if json.Unmarshal([]byte(forAll[DirectorPrefix+group]), &d) != nil {
+		return Director{}
+	}
+	return d
+}
+
 // DirectorOf returns who has directed a group's dead letters to a topic, by the configs for all
 // brokers. ok is false if release 0.4.0 has stored the group's config.
 func DirectorOf(forAll map[string]string, group, topic string) (d Director, ok bool) {
-	if json.Unmarshal([]byte(forAll[DirectorPrefix+group]), &d) != nil || d.Topic != topic {
+	d = StoredDirector(forAll, group)
+	if d.Principal == "" || d.Topic != topic {
 		return Director{}, false
 	}
 	return d, true

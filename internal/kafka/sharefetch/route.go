@@ -36,15 +36,9 @@ func (r letterRoute) refusal(img *metadata.Image, layers config.Layers, policy *
 	if prefix := layers.BrokerValue(config.DeadLetterPrefix); !strings.HasPrefix(r.letters, prefix) {
 		return fmt.Errorf("the group's %s must begin with %q", config.DeadLetterTopic, prefix)
 	}
-	d, directed := metadata.DirectorOf(layers.Cluster, r.group, r.letters)
-	if directed {
-		as := access.Subject{Who: access.NewCaller(d.Principal, d.Host), Policy: policy}
-		const lacks = "%s has directed the letters of group %q, and lacks the permission %s on topic %q"
-		if !may(as, auth.Write, auth.Topic, r.letters) {
-			return fmt.Errorf(lacks, d.Principal, request.ShortName(r.group), auth.Write, request.ShortName(r.letters))
-		}
-		if !may(as, auth.Read, auth.Topic, r.jobs) {
-			return fmt.Errorf(lacks, d.Principal, request.ShortName(r.group), auth.Read, r.jobs)
+	if d, directed := metadata.DirectorOf(layers.Cluster, r.group, r.letters); directed {
+		if err := r.missingPermission(d, policy, may); err != nil {
+			return err
 		}
 		if err := r.missingACL(policy); err != nil {
 			return err
@@ -60,6 +54,28 @@ func (r letterRoute) refusal(img *metadata.Image, layers config.Layers, policy *
 	return nil
 }
 
+// missingPermission says which permission the users who have configured the route lack, or returns nil.
+func (r letterRoute) missingPermission(d metadata.Director, policy *auth.Policy, may decider) error {
+	group := request.ShortName(r.group)
+	as := access.Subject{Who: access.NewCaller(d.Principal, d.Host), Policy: policy}
+	const lacks = "%s has directed the letters of group %q, and lacks the permission %s on topic %q"
+	if !may(as, auth.Write, auth.Topic, r.letters) {
+		return fmt.Errorf(lacks, d.Principal, group, auth.Write, request.ShortName(r.letters))
+	}
+	if !may(as, auth.Read, auth.Topic, r.jobs) {
+		return fmt.Errorf(lacks, d.Principal, group, auth.Read, r.jobs)
+	}
+	if !r.copies || d.Copier.Principal == "" {
+		return nil
+	}
+	copier := access.Subject{Who: access.NewCaller(d.Copier.Principal, d.Copier.Host), Policy: policy}
+	if !may(copier, auth.Read, auth.Topic, r.jobs) {
+		return fmt.Errorf("%s has turned on the copies in the letters of group %q, and lacks the permission %s on topic %q",
+			d.Copier.Principal, group, auth.Read, r.jobs)
+	}
+	return nil
+}
+
 // missingACL says why the route would let everyone pass the ACLs of one of its topics, or returns nil.
 // That takes allow.everyone.if.no.acl.found, under which the director's own rights prove too little.
 func (r letterRoute) missingACL(policy *auth.Policy) error {
@@ -67,12 +83,16 @@ func (r letterRoute) missingACL(policy *auth.Policy) error {
 		return nil
 	}
 	openLetters := policy.Open(auth.Topic, r.letters)
+	openJobs := policy.Open(auth.Topic, r.jobs)
 	switch {
-	case openLetters && r.copies && !policy.Open(auth.Topic, r.jobs):
+	case openLetters && r.copies && !openJobs:
 		return fmt.Errorf("topic %q needs an ACL, or everyone could read the jobs there", request.ShortName(r.letters))
 	case !openLetters && policy.Open(auth.Group, r.group):
 		return fmt.Errorf("group %q needs an ACL, or everyone could join it and write letters to topic %q",
 			request.ShortName(r.group), request.ShortName(r.letters))
+	case !openLetters && openJobs:
+		return fmt.Errorf("topic %q needs an ACL, or everyone's records there could reach topic %q",
+			r.jobs, request.ShortName(r.letters))
 	}
 	return nil
 }

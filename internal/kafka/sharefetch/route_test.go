@@ -20,7 +20,7 @@ func TestLettersWaitForTheACLThatTheirRouteLacks(t *testing.T) {
 	}{
 		{"nothing has an ACL", nil, true, ""},
 		{"everything has one", []auth.Resource{group, jobs, letters}, true, ""},
-		{"everyone may write jobs", []auth.Resource{group, letters}, true, ""},
+		{"everyone may write jobs", []auth.Resource{group, letters}, true, `topic "jobs" needs an ACL`},
 		{"open letters have no copies", []auth.Resource{group, jobs}, false, ""},
 		{"open letters have copies", []auth.Resource{group, jobs}, true, `topic "dlq.jobs" needs an ACL`},
 		{"an open group has copies", []auth.Resource{jobs, letters}, true, `group "g" needs an ACL`},
