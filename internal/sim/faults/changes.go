@@ -101,7 +101,11 @@ func wipeDisk(w *Nemesis, r *rand.Rand) bool {
 		return false // it has not joined yet
 	}
 	if way := r.IntN(5); way > 0 && w.Config.Current {
-		w.refill(n, way > 2 && n.FlippedBits == 0 && n.SyncFault == nil)
+		when := remountNever
+		if n.FlippedBits == 0 && n.SyncFault == nil {
+			when = [...]remount{1: remountNever, 2: remountSoon, 3: remountLate, 4: remountLate}[way]
+		}
+		w.refill(n, when)
 	} else {
 		w.replace(n)
 	}

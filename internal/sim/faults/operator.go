@@ -33,13 +33,24 @@ func (w *Nemesis) operate(ch *change, do func(o *operator)) {
 	})
 }
 
-// refill starts a node with an empty disk under its old id, and only waits. If unmounted is true,
-// the old disk comes back a moment later, before or after the cluster has retired it.
-func (w *Nemesis) refill(n *engine.Node, unmounted bool) {
+// remount says when the old disk of a node comes back.
+type remount int
+
+const (
+	remountNever remount = iota
+	remountSoon          // a moment later, mostly before the cluster has retired it
+	remountLate          // once the cluster has taken the empty disk in its place
+)
+
+// refill starts a node with an empty disk under its old id, and only waits.
+func (w *Nemesis) refill(n *engine.Node, when remount) {
 	old := n.Wipe()
 	w.operate(&change{kind: "a node returns with an empty disk", old: n}, func(o *operator) {
 		n.RestartIn(o.Between(ms, 500*ms))
-		if unmounted {
+		for when == remountLate && !(n.Up() && n.Process.Registered) {
+			o.Sleep(o.Between(50*ms, 300*ms))
+		}
+		if when != remountNever {
 			o.Sleep(o.Between(100*ms, 1500*ms))
 			n.Remount(old)
 			n.RestartIn(o.Between(ms, 300*ms))
