@@ -304,12 +304,15 @@ func TestAGroupSkipsNothingAfterCopiesOfDifferentMoments(t *testing.T) {
 	c.must("chronik consume orders -e") // all partitions have a leader
 
 	commands := inline(t, "copies.md", heading)
-	described := c.must(commands[0], "GROUP", "shop")
+	if status := c.must(commands[0]); !strings.Contains(status, "VOTES") {
+		t.Errorf("%s does not show the voters:\n%s", commands[0], status)
+	}
+	described := c.must(commands[1], "GROUP", "shop")
 	ahead := regexp.MustCompile(`(?m)^orders +(\d) +2 +1 `).FindStringSubmatch(described)
 	if ahead == nil {
 		t.Fatalf("no committed offset is above the end:\n%s", described)
 	}
-	c.must(commands[1], "GROUP", "shop", "TOPIC", "orders", "PARTITION", ahead[1])
+	c.must(commands[2], "GROUP", "shop", "TOPIC", "orders", "PARTITION", ahead[1])
 	write("new")
 	write("last")
 	got := c.must("chronik consume orders -g shop -n 6 2>/dev/null | sort | xargs")
