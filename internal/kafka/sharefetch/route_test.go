@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 )
 
 func TestLettersWaitForTheACLThatTheirRouteLacks(t *testing.T) {
@@ -43,6 +45,33 @@ func TestLettersWaitForTheACLThatTheirRouteLacks(t *testing.T) {
 			if err := route.missingACL(policy); err != nil {
 				t.Errorf("%s, with the policy %+v: %v", c.name, policy, err)
 			}
+		}
+	}
+}
+
+func TestLettersNeedThePermissionsOfDirectorAndCopier(t *testing.T) {
+	director := metadata.Director{Principal: "User:ann", Copier: metadata.Copier{Principal: "User:bob"}}
+	for _, c := range []struct {
+		who    auth.Principal // lacks the permission op
+		op     auth.Operation
+		copies bool
+		want   string // the beginning of the error, or "" for none
+	}{
+		{"User:eve", auth.Read, true, ""},
+		{"User:ann", auth.Write, false, "User:ann has directed the letters"},
+		{"User:ann", auth.Read, false, "User:ann has directed the letters"},
+		{"User:ann", auth.Read, true, "User:ann has directed the letters"},
+		{"User:bob", auth.Read, true, "User:bob has turned on the copies"},
+		{"User:bob", auth.Read, false, ""},
+		{"User:bob", auth.Write, true, ""},
+	} {
+		may := func(s access.Subject, op auth.Operation, _ auth.ResourceType, _ string) bool {
+			return s.Who.Principal != c.who || op != c.op
+		}
+		route := letterRoute{group: "g", jobs: "jobs", letters: "dlq.jobs", copies: c.copies}
+		err := route.missingPermission(director, &auth.Policy{}, may)
+		if (err == nil) != (c.want == "") || !strings.HasPrefix(fmt.Sprint(err), c.want) {
+			t.Errorf("%s lacks %s, copies %v: got %v, want %q", c.who, c.op, c.copies, err, c.want)
 		}
 	}
 }
