@@ -225,11 +225,15 @@ func (a *appender) fits(batches []byte) (n int) {
 }
 
 // segmentAge returns the age of a segment or an extent, in ms. It is measured between the timestamps
-// of the first batch and the next one. It is measured by the clock if one is missing, or if the first
-// lay far in the future, since no later record would then end the segment.
+// of the first batch and the next one, and by the clock if one is missing. If the first lay far in the
+// future, the clock counts as well, since no record of the present would end the segment.
 func segmentAge(first, next int64, created, now time.Time) int64 {
-	if first < 0 || next < 0 || first-created.UnixMilli() > seal.PlausibleSpread {
-		return now.Sub(created).Milliseconds()
+	byClock := now.Sub(created).Milliseconds()
+	switch {
+	case first < 0 || next < 0:
+		return byClock
+	case first-created.UnixMilli() > seal.PlausibleSpread:
+		return max(next-first, byClock)
 	}
 	return next - first
 }
