@@ -36,6 +36,7 @@ var folders = []folder{
 	{"storage", map[string][]string{
 		"record":              nil,
 		"batchgen":            nil,
+		"notation":            nil,
 		"diskspace":           nil,
 		"extent":              nil,
 		"wal":                 {"extent"},

@@ -221,8 +221,8 @@ func (s *Cluster) tails(ctx context.Context, q Newest) (id kadm.TopicID, out []*
 		return id, nil, nil, err
 	}
 	var later map[int32]kadm.ListedOffset
-	if q.Position.kind == atTime {
-		later = s.askLeaders(ctx, v.Topics, max(q.Position.milli, 0))[q.Topic]
+	if q.Position.IsTime() {
+		later = s.askLeaders(ctx, v.Topics, max(q.Position.Milli(), 0))[q.Topic]
 	}
 	for _, p := range v.Topics[q.Topic].Partitions.Sorted() {
 		at, bounded := q.Before[p.Partition]
@@ -234,8 +234,8 @@ func (s *Cluster) tails(ctx context.Context, q Newest) (id kadm.TopicID, out []*
 			continue
 		}
 		t := &tail{partition: p.Partition, leader: p.Leader, start: v.Starts[q.Topic][p.Partition].Offset, next: v.Ends[q.Topic][p.Partition].Offset, at: math.MaxInt64}
-		if !bounded && q.Position.kind != 0 {
-			at, _ = q.Position.In(Extent{t.start, t.next}, later[p.Partition].Offset, s.now())
+		if !bounded && q.Position != (Position{}) {
+			at, _ = q.Position.In(Extent{Start: t.start, End: t.next}, later[p.Partition].Offset, s.now())
 			bounded = true
 		}
 		if at = max(min(at, t.next), t.start); bounded && q.Forward {

@@ -52,7 +52,7 @@ func (s *Cluster) Lookup(ctx context.Context, topic, text string, partitions []i
 		return Places{}, err
 	}
 	if s.Zone == nil {
-		s.Note(pos.local)
+		s.Note(pos.ZoneNote())
 	}
 	starts, err := offsets(ctx, topic, only(partitions, s.Admin.ListStartOffsets))
 	if err != nil {
@@ -65,9 +65,9 @@ func (s *Cluster) Lookup(ctx context.Context, topic, text string, partitions []i
 		return Places{}, err
 	}
 	later := ends
-	if pos.kind == atTime {
+	if pos.IsTime() {
 		later, err = offsets(ctx, topic, only(partitions, func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
-			return s.Admin.ListOffsetsAfterMilli(ctx, pos.milli, topics...)
+			return s.Admin.ListOffsetsAfterMilli(ctx, pos.Milli(), topics...)
 		}))
 		if err != nil {
 			return Places{}, err
@@ -101,7 +101,7 @@ func (s *Cluster) Lookup(ctx context.Context, topic, text string, partitions []i
 		if after.Timestamp < 0 { // no record is that late; the client returns the end of the log then
 			after.Offset = -1
 		}
-		found := Place{Partition: p, Log: Extent{start.Offset, end.Offset}}
+		found := Place{Partition: p, Log: Extent{Start: start.Offset, End: end.Offset}}
 		found.At, found.Inside = pos.In(found.Log, after.Offset, now)
 		out.All = append(out.All, found)
 	}
@@ -167,13 +167,13 @@ func (f Places) Check(fine func(Place) bool) error {
 			ends = append(ends, fmt.Sprintf("partition %d ends at %d", p.Partition, p.Log.End))
 		}
 	}
-	meant, isTime := f.Pos.timeMeant()
+	meant, isTime := f.Pos.TimeMeant()
 	advice := ""
 	switch {
 	case isTime:
 		advice = fmt.Sprintf("For the time %s write @%d", time.UnixMilli(meant).UTC().Format(time.RFC3339), meant)
-	case f.Pos.dayMeant() != "":
-		advice = "For that day write " + f.Pos.dayMeant()
+	case f.Pos.DayMeant() != "":
+		advice = "For that day write " + f.Pos.DayMeant()
 	case len(having) > 0 && len(having) <= maxNamed:
 		advice = "Name the partitions that have it (--partition " + strings.Join(having, ",") + "), or write end for all records up to now"
 	default:
@@ -185,8 +185,8 @@ func (f Places) Check(fine func(Place) bool) error {
 			ends = append(ends[:maxNamed], fmt.Sprintf("%d more end before it", more))
 		}
 		return fmt.Errorf("%s lies beyond the records of %s (%s). %s", f.Text, f.Topic, strings.Join(ends, ", "), advice)
-	case f.Pos.kind == atTime && isTime && early:
-		return fmt.Errorf("%s is a time in %d, before all records of %s. %s", f.Text, time.UnixMilli(f.Pos.milli).UTC().Year(), f.Topic, advice)
+	case f.Pos.IsTime() && isTime && early:
+		return fmt.Errorf("%s is a time in %d, before all records of %s. %s", f.Text, time.UnixMilli(f.Pos.Milli()).UTC().Year(), f.Topic, advice)
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 
 func TestPositions(t *testing.T) {
 	now := time.UnixMilli(10_000_000)
-	log := Extent{100, 200}
+	log := Extent{Start: 100, End: 200}
 	for text, want := range map[string]int64{ // in this test, 150 is the first record at or after any time
 		"start": 100, "earliest": 100, "end": 200, "latest": 200, "120": 120, "200": 200, "7": 100, "0": 100,
 		"+10": 110, "+100": 200, "-10": 190, "-1000": 100, "@9000": 150, "1h": 150, "-2h30m": 150, "1970-01-01T00:00:05Z": 150, "1970-01-01": 150, "today": 150, "yesterday": 150, "2 hours ago": 150,
@@ -35,10 +35,10 @@ func TestPositions(t *testing.T) {
 			t.Errorf("%s is %d, inside %v; want 200, %v", text, got, in, inside)
 		}
 	}
-	if p, _ := ParsePosition("1h", now); p.milli != 10_000_000-3_600_000 {
-		t.Errorf("an hour ago is %d", p.milli)
+	if p, _ := ParsePosition("1h", now); p.Milli() != 10_000_000-3_600_000 {
+		t.Errorf("an hour ago is %d", p.Milli())
 	}
-	if p, _ := ParsePosition("@99000000", now); p.kind == atTime {
+	if p, _ := ParsePosition("@99000000", now); p.IsTime() {
 		if at, inside := p.In(log, 170, now); at != 170 || !inside {
 			t.Errorf("the place of a record from the future is %d, inside %v", at, inside)
 		}
@@ -65,12 +65,12 @@ func TestTimesAreInTheLocalZoneUnlessTheyNameOne(t *testing.T) {
 			t.Error(err)
 			continue
 		}
-		if got := time.UnixMilli(p.milli).UTC().Format(time.RFC3339Nano); got != want {
+		if got := time.UnixMilli(p.Milli()).UTC().Format(time.RFC3339Nano); got != want {
 			t.Errorf("%s is %s, want %s", text, got, want)
 		}
 		zoned := strings.ContainsAny(text, "Z+w") || text == "7d"
-		if (p.local == "") != zoned || !zoned && !strings.Contains(p.local, "+01:00, in this machine's time zone (CET)") {
-			t.Errorf("%s: it says %q", text, p.local)
+		if (p.ZoneNote() == "") != zoned || !zoned && !strings.Contains(p.ZoneNote(), "+01:00, in this machine's time zone (CET)") {
+			t.Errorf("%s: it says %q", text, p.ZoneNote())
 		}
 	}
 }
@@ -78,7 +78,7 @@ func TestTimesAreInTheLocalZoneUnlessTheyNameOne(t *testing.T) {
 // A position beyond the records is refused, and the error suggests what was probably meant.
 func TestPositionsOutsideTheLogSayWhatWasMeant(t *testing.T) {
 	now := time.Date(2026, 12, 18, 12, 0, 0, 0, time.UTC)
-	full, short, empty := Extent{10, 100}, Extent{0, 20}, Extent{0, 0}
+	full, short, empty := Extent{Start: 10, End: 100}, Extent{Start: 0, End: 20}, Extent{Start: 0, End: 0}
 	for _, tc := range []struct {
 		text  string
 		later int64

@@ -1,4 +1,6 @@
-package client
+// Package notation has the forms in which people and programs write records, times and positions in a
+// log. The command line, the console and the HTTP gateway share them.
+package notation
 
 import (
 	"encoding/json"
