@@ -295,6 +295,8 @@ type ShareMember struct {
 	Group, ID string
 	Via       int64 // see share.Take
 	Settings  share.Settings
+	// Strict refuses its acks without a lock also below the group's start.
+	Strict bool
 }
 
 // Acknowledge carries out acks that have passed share.CheckAcks. With release it then ends the
@@ -304,6 +306,9 @@ func (s *Shares) Acknowledge(m *ShareMember, acks []share.Ack, release bool, don
 	s.lock()
 	defer s.unlock()
 	q, err := s.queue(m)
+	if err == nil && m.Strict && !q.LockedBy(m.ID, acks) {
+		err = share.ErrNotLocked
+	}
 	if err != nil {
 		s.answer(done, err)
 		return

@@ -381,7 +381,7 @@ func (b *Broker) metadataPartition(img *metadata.Image, rc *request.Context, p *
 	node, epoch := b.liveLeader(img, p.Group)
 	out.LeaderEpoch = epoch
 	out.ISR, out.OfflineReplicas = []int32{}, []int32{}
-	if rc.Mode.OneAddress {
+	if rc.Mode.OneAddress && rc.Mode.Name != request.HTTPListener {
 		// During an election the epoch is the last one known. Any node will forward requests to the
 		// next leader.
 		front := frontID(img)

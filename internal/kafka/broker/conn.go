@@ -53,8 +53,8 @@ func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFu
 	}
 	c.standing.opened = b.env.Clock.Now()
 	c.session = b.guard.Connect(client)
-	// On the console's listeners each request connects, and the admin address logs the visitors.
-	if client.Certificate != "" && client.Listener != request.ConsoleListener && client.Listener != request.OlderListener {
+	// The HTTP servers log the logins of the private listeners.
+	if client.Certificate != "" && !c.mode.Private() {
 		c.session.LogCertificate()
 	}
 	if client.Protocol.SASL() {

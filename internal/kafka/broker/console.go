@@ -28,7 +28,7 @@ var nodesOwn = []kmsg.Key{kmsg.Metadata, kmsg.FindCoordinator, kmsg.DescribeClus
 // listenerMode returns the mode of a listener.
 func (b *Broker) listenerMode(name string) request.ListenerConfig {
 	mode := b.cfg.Listeners[name]
-	mode.OneAddress = mode.OneAddress || name == request.OlderListener
+	mode.OneAddress = mode.OneAddress || name == request.OlderListener || name == request.HTTPListener
 	mode.Name = name
 	return mode
 }

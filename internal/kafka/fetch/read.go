@@ -95,7 +95,7 @@ func (op *fetchOp) resolve() {
 		}
 		r.raftGroup = p.Group
 		local, ok := op.e.env.Partitions.Replica(p.Group)
-		if node, _ := op.e.env.Elsewhere(op.rc, p.Group); node >= 0 && !(ok && op.e.serves(p, local, r.part.offset)) {
+		if node, _ := op.e.env.Elsewhere(op.rc, p.Group); node >= 0 && !(ok && !op.needsLeader() && op.e.serves(p, local, r.part.offset)) {
 			if op.remote == nil {
 				op.remote = &remoteFetch{op: op}
 			}
@@ -108,6 +108,12 @@ func (op *fetchOp) resolve() {
 		}
 		r.err, r.leader = kerr.NotLeaderForPartition, op.e.env.OtherLeader(img, op.rc.Mode, p.Group)
 	}
+}
+
+// needsLeader says whether a follower must not answer. A read over HTTP that does not wait must find
+// the records that its client has just written.
+func (op *fetchOp) needsLeader() bool {
+	return op.rc.Mode.Name == request.HTTPListener && op.req.MaxWaitMillis == 0
 }
 
 // refuse withholds a partition that the client may not read. A topic that does not exist is refused

@@ -29,6 +29,15 @@ const ConsoleListener = "(console)"
 // configs, are missing.
 const OlderListener = "(console for an older node)"
 
+// HTTPListener is the listener of the requests that the HTTP gateway makes for its clients. It is in
+// one-address mode, but its metadata name the real leaders and replicas.
+const HTTPListener = "(http)"
+
+// Private says whether the listener has no socket, because the node itself makes its requests.
+func (m ListenerConfig) Private() bool {
+	return m.Name == ConsoleListener || m.Name == OlderListener || m.Name == HTTPListener
+}
+
 // consoleEndpoint returns a node's address for requests of the console.
 func consoleEndpoint(n *metadata.Node) metadata.Endpoint {
 	e := metadata.Endpoint{Host: n.KafkaHost, Port: n.KafkaPort}
@@ -44,7 +53,7 @@ func (m ListenerConfig) Endpoint(n *metadata.Node) (metadata.Endpoint, bool) {
 	if n == nil {
 		return metadata.Endpoint{}, false
 	}
-	if m.Name == ConsoleListener || m.Name == OlderListener {
+	if m.Private() {
 		return consoleEndpoint(n), true
 	}
 	return n.Endpoint(cmp.Or(m.Name, metadata.PlaintextListener))

@@ -21,6 +21,11 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
 
+// NoSession is the session epoch of the requests on request.HTTPListener. Such a request takes records
+// from the partitions that it names, in their order, and the end of its connection releases nothing.
+// Its acks are strict (partition.ShareMember).
+const NoSession = -2
+
 // shareRequest is a ShareFetch or a ShareAcknowledge in progress.
 //
 // In one-address mode the session stays on the client's node. That node sends the leaders requests
@@ -35,7 +40,7 @@ type shareRequest struct {
 	renews bool
 	fetch  *kmsg.ShareFetchRequest // nil for a ShareAcknowledge
 
-	session   *shareSession   // nil if the request ends it, or comes from another node
+	session   *shareSession   // nil if the request ends it, has NoSession, or comes from another node
 	interrupt <-chan struct{} // see shareSession.next
 
 	parts  []*sharePart
@@ -71,6 +76,7 @@ func newShareRequest(e *Engine, rc *request.Context, group, member *string, epoc
 	}
 	op.config = e.config(e.env.Cluster.Image(), op.member.Group)
 	op.member.Settings = op.config.Settings
+	op.member.Strict = epoch == NoSession
 	if rc.FromPeer {
 		op.member.Via = 1 + int64(rc.Peer)
 	}
@@ -111,7 +117,7 @@ func (op *shareRequest) begin() error {
 		err = kerr.GroupAuthorizationFailed
 	case m.ID == "" || len(m.ID) > consumer.MaxName:
 		err = request.Coded(kerr.InvalidRequest, "the member id is empty or too long")
-	case op.rc.FromPeer:
+	case op.rc.FromPeer, op.epoch == NoSession && op.rc.Mode.Name == request.HTTPListener:
 		op.wanted = op.parts
 	case f == nil && op.epoch == 0:
 		err = kerr.InvalidShareSessionEpoch

@@ -69,6 +69,20 @@ func (q *Queue) Acknowledge(member string, via int64, acks []Ack, now time.Durat
 	return nil
 }
 
+// LockedBy says whether a member has the locks on all offsets of the acks.
+func (q *Queue) LockedBy(member string, acks []Ack) bool {
+	for _, a := range acks {
+		for at := a.First; at <= a.Last; {
+			h, end := q.holds.at(at)
+			if h.why != locked || h.member != member {
+				return false
+			}
+			at = end
+		}
+	}
+	return true
+}
+
 // appendTypes appends the types of the offsets from first to below end.
 func (a *Ack) appendTypes(to []run[int8], first, end int64) []run[int8] {
 	if len(a.Types) == 1 {
