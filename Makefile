@@ -185,6 +185,9 @@ emulators: ## the same with emulators of Google's and Azure's stores (needs Node
 console: ## a real browser uses the console (needs Chromium)
 	CHRONIK_CONSOLE=1 sh test/console/run.sh $(GO) test ./test/console -count=1 -v
 
+http: ## other people's clients and the manual's commands use the HTTP gateway (needs Java, Maven, Python, Node, curl and jq)
+	CHRONIK_HTTP_CLIENTS=1 $(GO) test ./test/gateway -run 'TestOtherPeoplesClients|TestTheManuals' -count=1
+
 monitoring: ## alert rules and dashboard with a real Prometheus: each alert must fire for its fault
 	GO="$(GO)" sh test/monitoring/run.sh
 
@@ -218,6 +221,9 @@ bench-vanished: ## how long three clients wait for a machine that has vanished, 
 
 bench-zones: ## distant nodes, slow syncs, narrow networks and a distant link, with the same needs and options
 	$(FAULTS) zones
+
+bench-http: ## measure writes over HTTP beside Kafka's protocol, and idle streams, in under a minute
+	CHRONIK_HTTP_SPEED=1 $(GO) test ./test/gateway -run TestSpeed -count=1 -v
 
 console-budget: ## measure the pages of the console with TOPICS topics and a partition of 1 GB
 	CHRONIK_CONSOLE_TOPICS=$(TOPICS) $(GO) test ./test/console -run TestBudget -count=1 -v -timeout 60m

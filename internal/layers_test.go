@@ -127,8 +127,9 @@ var folders = []folder{
 	}},
 	{"node", map[string][]string{
 		"history":    nil,
-		"httpserver": nil,
-		".":          {"history", "httpserver"},
+		"gateway":    nil,
+		"httpserver": {"gateway"},
+		".":          {"gateway", "history", "httpserver"},
 		"nodetest":   {"."},
 	}},
 	{"sim", map[string][]string{

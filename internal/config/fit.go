@@ -258,6 +258,9 @@ func (n *Node) filesNeeded() (total int64, parts string) {
 	if n.Registry.Addr != "" {
 		others += RegistryConnections
 	}
+	if n.HTTP.Addr != "" {
+		others += HTTPConnections
+	}
 	total = others + segments + wal + peers + int64(l.MaxConnections)
 	return total, fmt.Sprintf("%d connections, %d segments, %d of the log, %d for peers, %d for others", l.MaxConnections, segments, wal, peers, others)
 }

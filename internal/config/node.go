@@ -179,7 +179,9 @@ type Node struct {
 	// are not served.
 	AdminAddr string
 	// Registry has the settings of the schema registry.
-	Registry Registry
+	Registry API
+	// HTTP has the settings of the address for records and jobs over HTTP.
+	HTTP API
 	// Remote has the settings of the bucket.
 	Remote Remote
 	// LinksDir has a file NAME.properties for each link. If empty, the node reaches no source.

@@ -87,7 +87,10 @@ func (n *Node) Ports() (ports []Port) {
 		}
 	}
 	if n.Registry.Addr != "" {
-		ports = append(ports, Port{Name: RegistryPort, Addr: n.Registry.Addr, Who: RegistryFor(n), TLS: n.CertsDir != ""})
+		ports = append(ports, Port{Name: RegistryPort, Addr: n.Registry.Addr, Who: n.Registry.For(n), TLS: n.CertsDir != ""})
+	}
+	if n.HTTP.Addr != "" {
+		ports = append(ports, Port{Name: HTTPPort, Addr: n.HTTP.Addr, Who: n.HTTP.For(n), TLS: n.CertsDir != ""})
 	}
 	return ports
 }

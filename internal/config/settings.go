@@ -68,6 +68,8 @@ func clusterSettings() []setting {
 		word("console-access", "who", "the clients that may use the console on --admin-addr: everyone, users (with a login) or off; if unset, everyone if only this machine reaches --admin-addr and there is a --kafka-addr without TLS and logins, else users", func(n *Node) *string { return &n.ConsoleAccess }),
 		text("schema-registry-addr", "host:port", "the address that serves the schema registry over HTTP, such as localhost:8081; if unset, it is off", func(n *Node) *string { return &n.Registry.Addr }),
 		word("schema-registry-access", "who", "the clients that may use the schema registry: everyone, or users (with a login); if unset, everyone if they also reach a --kafka-addr without logins, else users", func(n *Node) *string { return &n.Registry.Access }),
+		text("http-addr", "host:port", "the address at which programs write, read and take jobs over HTTP, such as localhost:8082; if unset, it is off", func(n *Node) *string { return &n.HTTP.Addr }),
+		word("http-access", "who", "the clients that may use --http-addr: everyone, or users (with a login); if unset, everyone if they also reach a --kafka-addr without logins, else users", func(n *Node) *string { return &n.HTTP.Access }),
 		text("data-dir", "dir", "the directory that holds the node's data", func(n *Node) *string { return &n.DataDir }),
 		text("bootstrap-user-file", "file", "the first administrators, one NAME:PASSWORD a line; they are created once in the life of the cluster", func(n *Node) *string { return &n.BootstrapUserFile }),
 		text("rack", "name", "the rack or zone of this node; the replicas of a partition are spread over racks", func(n *Node) *string { return &n.Rack }),

@@ -50,7 +50,8 @@ func (n *Node) Validate() error {
 	v.kafka()
 	v.certificates()
 	v.admin()
-	v.registry()
+	v.api(v.n.Registry, RegistryPort, "the schema registry")
+	v.api(v.n.HTTP, HTTPPort, "--http-addr")
 	v.remote()
 	v.clashes()
 	v.kafkaConfigs()
@@ -259,7 +260,8 @@ func (v *validator) clashes() {
 	for _, l := range n.Listeners() {
 		listeners = append(listeners, address{"kafka-addr", l.Addr})
 	}
-	listeners = append(listeners, address{"raft-addr", n.RaftAddr}, address{"admin-addr", n.AdminAddr}, address{"schema-registry-addr", n.Registry.Addr})
+	listeners = append(listeners, address{"raft-addr", n.RaftAddr}, address{"admin-addr", n.AdminAddr}, address{"schema-registry-addr", n.Registry.Addr},
+		address{"http-addr", n.HTTP.Addr})
 	for i, a := range listeners {
 		for _, b := range listeners[:i] {
 			if samePort(a.addr, b.addr) {

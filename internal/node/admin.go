@@ -46,9 +46,22 @@ func (n *Node) openAdmin() (err error) {
 	return err
 }
 
+// apiConfig returns the logins and the TLS of an address for programs.
+func apiConfig(n *Node, c *Core, api config.API) httpserver.APIConfig {
+	cfg := httpserver.APIConfig{
+		Addr: api.Addr, Logger: n.log, Identities: identities{n}, Audit: n.audit, Hosts: n.ownNames(),
+		Open: api.For(n.cfg) == config.ForEveryone, Refuses: identities{n}.refusedBy(api.AsConsole(n.cfg)),
+		Users: n.Users, Policy: c.broker.Guard().CurrentPolicy,
+	}
+	if n.cfg.CertsDir != "" {
+		cfg.TLS = n.certs.stores[n.cfg.CertsDir].Server(certs.Requested)
+	}
+	return cfg
+}
+
 // ownNames returns the host names of this node: those of its addresses, and its machine's.
 func (n *Node) ownNames() (names []string) {
-	addrs := []string{n.cfg.AdminAddr, n.cfg.Registry.Addr, n.cfg.PeerAddr()}
+	addrs := []string{n.cfg.AdminAddr, n.cfg.Registry.Addr, n.cfg.HTTP.Addr, n.cfg.PeerAddr()}
 	for _, l := range n.cfg.Listeners() {
 		names = append(names, l.Host)
 		addrs = append(addrs, l.Addr)

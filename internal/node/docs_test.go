@@ -29,7 +29,7 @@ var sections = map[string][]string{
 	"Groups":       {"group_", "groups_", "share_"},
 	"Transactions": {"transactions_"},
 	"Producers":    {"producers"},
-	"Requests":     {"broker_"},
+	"Requests":     {"broker_", "http_"},
 	"Connections":  {"server_", "peer_", "admin_", "certificate_"},
 	"Disk":         {"disk_", "log_"},
 	"Moves":        {"replication_throttled_"},
@@ -52,6 +52,7 @@ func allMetrics(t *testing.T) map[string]metric {
 	nodes := newTestCluster(t, 1, func(c *config.Node) {
 		c.CertsDir, c.AdminAddr = ca.Dir(c.NodeID), "127.0.0.1:0"
 		c.KafkaAddr = "127.0.0.1:0"
+		c.HTTP.Addr = "127.0.0.1:0"
 	})
 	startAll(nodes)
 	defer stopAll(nodes)

@@ -101,6 +101,7 @@ type Node struct {
 
 	health partitionHealth
 	registryPort
+	gatewayPort
 	pageFacts
 	status
 	ctx       context.Context // ends when the node closes
@@ -399,6 +400,9 @@ func (n *Node) run() error {
 	if err := openRegistry(n, c); err != nil {
 		return err
 	}
+	if err := openGateway(n, c); err != nil {
+		return err
+	}
 	n.log.Info("serving clients", "kafka", n.KafkaAddr(), "admin", n.AdminAddr(), "replicas", len(c.partitions.Partitions()))
 	close(n.ready)
 	n.kafka.server.CheckCertificates() // a revocation before this point has closed no connection
@@ -454,6 +458,7 @@ func (n *Node) Close(ctx context.Context) error {
 		}
 		n.cancel()
 		n.wg.Wait()
+		errs = append(errs, n.closeGateway())
 		if s := n.registry.Load(); s != nil {
 			errs = append(errs, s.Close())
 		}

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 
 	"github.com/chronik-go/chronik/internal/auth"
-	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
@@ -74,23 +73,14 @@ func openRegistry(n *Node, c *Core) error {
 	if n.cfg.Registry.Addr == "" {
 		return nil
 	}
-	cfg := httpserver.RegistryConfig{
-		Addr: n.cfg.Registry.Addr, Logger: n.log, Identities: identities{n}, Audit: n.audit, Hosts: n.ownNames(), Registry: c.Registry,
-		Open: config.RegistryFor(n.cfg) == config.ForEveryone, Refuses: identities{n}.refusedBy(config.RegistryAsConsole(n.cfg)), Users: n.Users,
-		Policy: func(ctx context.Context, loggedIn bool) (*auth.Policy, error) {
-			return c.broker.Guard().CurrentPolicy(ctx, loggedIn)
-		},
-	}
-	if n.cfg.CertsDir != "" {
-		cfg.TLS = n.certs.stores[n.cfg.CertsDir].Server(certs.Requested)
-	}
+	cfg := httpserver.RegistryConfig{APIConfig: apiConfig(n, c, n.cfg.Registry), Registry: c.Registry}
 	s, err := httpserver.StartRegistry(cfg)
 	if err != nil {
 		return err
 	}
 	n.registry.Store(s)
 	n.registryConfig.Store(&cfg)
-	n.log.Info("serving the schema registry", "addr", s.Addr(), "access", config.RegistryFor(n.cfg), "tls", cfg.TLS != nil)
+	n.log.Info("serving the schema registry", "addr", s.Addr(), "access", n.cfg.Registry.For(n.cfg), "tls", cfg.TLS != nil)
 	return nil
 }
 

@@ -93,9 +93,16 @@ func (m *Manager) rules(cfg *TopicConfig) record.Rules {
 	return r
 }
 
+// Faults returns the first records of a sound batch that a topic's configuration would refuse now.
+func (m *Manager) Faults(batch []byte, cfg *TopicConfig) []RecordError {
+	rules := m.rules(cfg)
+	found, _ := record.Inspect(batch, record.MaxInflated, &rules)
+	return recordErrors(found.Faults, &rules).Records
+}
+
 // recordErrors lists the faults of records. As in Kafka it is ErrInvalidTimestamp if any of the
 // timestamps is wrong.
-func recordErrors(faults []record.Fault, rules *record.Rules) error {
+func recordErrors(faults []record.Fault, rules *record.Rules) *RecordErrors {
 	out := &RecordErrors{Err: ErrInvalidRecord, Records: make([]RecordError, len(faults))}
 	for i, f := range faults {
 		out.Records[i] = RecordError{Index: f.Index, Message: "a compacted topic needs keys"}

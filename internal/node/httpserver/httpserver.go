@@ -1,6 +1,6 @@
 // Package httpserver serves a node's health, metrics and profiles over HTTP: /healthz, /readyz,
-// /metrics, /debug/pprof/. It serves the schema registry at an address of its own, to clients that
-// it identifies in the same ways.
+// /metrics, /debug/pprof/. It serves the schema registry and the gateway at addresses of their own, to
+// clients that it identifies in the same ways.
 package httpserver
 
 import (
@@ -63,6 +63,8 @@ type Config struct {
 	MaxConnections int
 	// HeaderTimeout bounds how long a client may take to send a request's header. 0 stands for 5 s.
 	HeaderTimeout time.Duration
+
+	connState func(net.Conn, http.ConnState) // as in http.Server
 }
 
 // Server is the running HTTP server.
@@ -127,6 +129,7 @@ func serve(cfg *Config, ln *netlimit.Listener, g *guard, handler http.Handler) *
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          slog.NewLogLogger(cfg.Logger.Handler(), slog.LevelDebug),
 		ConnContext:       withConn,
+		ConnState:         cfg.connState,
 	}
 	served := net.Listener(ln)
 	if cfg.TLS != nil {

@@ -3,6 +3,7 @@ package record
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 )
 
 // Builder builds batches for internal topics, tools and tests. Create one with NewBuilder, set its
@@ -77,6 +78,9 @@ func appendBytes(dst, v []byte) []byte {
 	dst = binary.AppendVarint(dst, int64(len(v)))
 	return append(dst, v...)
 }
+
+// Grow allocates the memory for further records of n bytes at once.
+func (b *Builder) Grow(n int) { b.body = slices.Grow(b.body, n) }
 
 // Len returns the number of records added.
 func (b *Builder) Len() int { return int(b.count) }

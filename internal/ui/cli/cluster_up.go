@@ -43,6 +43,7 @@ func clusterUpCommand() *cobra.Command {
 	f.IntVar(&o.raftPort, "raft-port", 5001, "the raft port of the first node")
 	f.IntVar(&o.adminPort, "admin-port", 9644, "the admin port of the first node")
 	f.IntVar(&o.registryPort, "schema-registry-port", 0, "turns the schema registry on, with this port on the first node, such as 8081")
+	f.IntVar(&o.httpPort, "http-port", 0, "serves records and jobs over HTTP, with this port on the first node, such as 8082")
 	config.DurationVar(f, &o.wait, "wait", 30*time.Second, "how long to wait for all nodes to be ready")
 	f.StringArrayVar(&o.extra, "server-flag", nil, "a flag for every server, such as --server-flag=--num-partitions=6; may be repeated")
 	return up
@@ -53,6 +54,7 @@ type upOptions struct {
 	dir                            string
 	kafkaPort, raftPort, adminPort int
 	registryPort                   int // 0 without a schema registry
+	httpPort                       int // 0 without the HTTP gateway
 	wait                           time.Duration
 	extra                          []string
 }
@@ -79,7 +81,7 @@ func clusterUp(o upOptions, out, errs io.Writer) error {
 	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer cancel()
 
-	var peers, kafka, registries []string
+	var peers, kafka, registries, gateways []string
 	for i := range o.nodes {
 		peers = append(peers, fmt.Sprintf("%d@127.0.0.1:%d", i+1, o.raftPort+i))
 		kafka = append(kafka, fmt.Sprintf("127.0.0.1:%d", o.kafkaPort+i))
@@ -108,6 +110,11 @@ func clusterUp(o upOptions, out, errs io.Writer) error {
 			addr := fmt.Sprintf("127.0.0.1:%d", o.registryPort+i)
 			c.args, registries = append(c.args, "--schema-registry-addr", addr), append(registries, "http://"+addr)
 		}
+		if o.httpPort != 0 {
+			addr := fmt.Sprintf("127.0.0.1:%d", o.httpPort+i)
+			c.args = append(c.args, "--http-addr", addr)
+			gateways = append(gateways, "http://"+addr)
+		}
 		wg.Go(func() { c.keep(ctx) })
 	}
 	err = awaitReady(ctx, o)
@@ -115,6 +122,9 @@ func clusterUp(o upOptions, out, errs io.Writer) error {
 		fmt.Fprintf(out, "chronik cluster ready: bootstrap servers %s, data and logs in %s (Ctrl-C stops it)\n", strings.Join(kafka, ","), o.dir)
 		if registries != nil {
 			fmt.Fprintf(out, "schema registry: %s\n", strings.Join(registries, ","))
+		}
+		if gateways != nil {
+			fmt.Fprintf(out, "records over HTTP: %s\n", strings.Join(gateways, ","))
 		}
 		if !strings.Contains(strings.Join(o.extra, "="), "--console-access="+config.ConsoleOff) {
 			fmt.Fprintf(errs, "console: http://localhost:%d\n", o.adminPort) // scripts read the lines of out
@@ -132,11 +142,16 @@ func clusterUp(o upOptions, out, errs io.Writer) error {
 // the servers would fail and be started again and again, and commands would connect to the other
 // program.
 func (o upOptions) takenPort() error {
+	flags := map[int]string{} // by port
 	for _, use := range []struct {
 		flag  string
 		first int
-	}{{"kafka-port", o.kafkaPort}, {"raft-port", o.raftPort}, {"admin-port", o.adminPort}, {"schema-registry-port", o.registryPort}} {
+	}{{"kafka-port", o.kafkaPort}, {"raft-port", o.raftPort}, {"admin-port", o.adminPort}, {"schema-registry-port", o.registryPort}, {"http-port", o.httpPort}} {
 		for port := use.first; port != 0 && port < use.first+o.nodes; port++ {
+			if other := flags[port]; other != "" {
+				return fmt.Errorf("--%s and --%s both need port %d, because each node takes the next one: choose ports at least %d apart", other, use.flag, port, o.nodes)
+			}
+			flags[port] = use.flag
 			l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 			if err != nil {
 				return fmt.Errorf("port %d can't be used (%w): stop the program that listens there, or choose other ports with --%s", port, err, use.flag)

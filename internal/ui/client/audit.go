@@ -135,7 +135,9 @@ func (a *Audit) port(node int32, p config.Port) {
 		a.Bad("Start the node with --console-access users, and with --certs-dir.", "%s (--admin-addr) can use the console without a login", what)
 	case p.Name == config.RegistryPort && p.Who == config.ForEveryone && !p.Local():
 		a.Bad("Start the node with --schema-registry-access users, and with --certs-dir.", "%s (--schema-registry-addr) can use the schema registry without a login", what)
-	case p.Name == config.AdminPort, p.Name == config.ConsolePort, p.Name == config.RegistryPort:
+	case p.Name == config.HTTPPort && p.Who == config.ForEveryone && !p.Local():
+		a.Bad("Start the node with --http-access users, and with --certs-dir.", "%s (--http-addr) can write and read records without a login", what)
+	case p.Name == config.AdminPort, p.Name == config.ConsolePort, p.Name == config.RegistryPort, p.Name == config.HTTPPort:
 	case p.Local() && (p.Who == config.ForEveryone || !p.TLS):
 		a.Note("", "node %d: programs on its own machine can use the listener %s at %s without a certificate", node, p.Name, p.Addr)
 	case p.Who == config.ForEveryone:

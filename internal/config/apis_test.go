@@ -13,8 +13,8 @@ func TestTheRegistryIsNoMoreOpenThanKafka(t *testing.T) {
 		if err := settingNamed("kafka-addr").set(n, c[0]); err != nil {
 			t.Fatal(err)
 		}
-		if n.Registry.Addr = c[1]; RegistryFor(n) != c[2] {
-			t.Errorf("%s beside %s is for %s", c[1], c[0], RegistryFor(n))
+		if n.Registry.Addr = c[1]; n.Registry.For(n) != c[2] {
+			t.Errorf("%s beside %s is for %s", c[1], c[0], n.Registry.For(n))
 		}
 	}
 }

@@ -1,0 +1,68 @@
+package config
+
+import (
+	"slices"
+)
+
+const (
+	// RegistryMark is the topic config that says whether _schemas belongs to the nodes' registry.
+	RegistryMark = "schema.registry"
+	// RegistryPort is the name of the registry's Port.
+	RegistryPort = "schema-registry"
+	// RegistryConnections bounds the connections to it.
+	RegistryConnections = 1024
+	// HTTPPort is the name of the Port for records and jobs over HTTP.
+	HTTPPort = "http"
+	// HTTPConnections bounds the connections to it.
+	HTTPConnections = 4096
+)
+
+// API holds the settings of an address that serves programs over HTTP.
+type API struct {
+	// Addr is the host:port. If empty, this node does not serve the API.
+	Addr string
+	// Access is ForEveryone, ForUsers, or empty; see For.
+	Access string
+}
+
+// For returns the value of Access in force on a node. Without a setting, the API needs no login if
+// its clients can also reach a Kafka listener that needs none.
+func (a API) For(n *Node) string {
+	open := func(l Listener) bool {
+		listener, _, _ := splitAddr(l.Addr)
+		own, _, _ := splitAddr(a.Addr)
+		return !l.Protocol.SASL() && (!l.Protocol.TLS() || l.ClientAuth != ClientAuthRequired) &&
+			(wildcard(listener) || listener == own && !l.Local() || a.AsConsole(n).adminIsPrivate())
+	}
+	switch {
+	case a.Access != "":
+		return a.Access
+	case slices.ContainsFunc(n.Listeners(), open):
+		return ForEveryone
+	}
+	return ForUsers
+}
+
+// AsConsole returns settings whose ConsoleTakes and ConsoleTakesTokens say which proofs open the API.
+// Both follow the same rule.
+func (a API) AsConsole(n *Node) *Node {
+	as := *n
+	as.AdminAddr, as.ConsoleAccess = a.Addr, a.Access
+	return &as
+}
+
+// api checks the flags PORT-addr and PORT-access. title names the API for people.
+func (v *validator) api(a API, port, title string) {
+	if a.Addr == "" {
+		return
+	}
+	switch host, _, err := splitAddr(a.Addr); {
+	case err != nil:
+		v.bad(port+"-addr", "%v", err)
+	case !slices.Contains([]string{"", ForEveryone, ForUsers}, a.Access):
+		v.bad(port+"-access", "%s is not everyone or users", clip(a.Access))
+	case a.For(v.n) == ForUsers && v.n.CertsDir == "" && !loopback(host):
+		v.bad("certs-dir", "missing: %s asks for logins, and passwords are not accepted without TLS "+
+			"(chronik cert makes certificates; --%s-access everyone does without logins)", title, port)
+	}
+}

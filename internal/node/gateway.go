@@ -1,0 +1,80 @@
+package node
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/node/gateway"
+	"github.com/chronik-go/chronik/internal/node/httpserver"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/schema/guard"
+)
+
+// gatewayPort is the part of a Node that serves records and jobs over HTTP.
+type gatewayPort struct {
+	gateway       *gateway.Gateway // set before gatewayServer
+	gatewayServer atomic.Pointer[httpserver.Server]
+}
+
+// openGateway opens --http-addr. That comes last in the start, as for the registry.
+func openGateway(n *Node, c *Core) error {
+	if n.cfg.HTTP.Addr == "" {
+		return nil
+	}
+	n.gateway = gateway.New(gateway.Config{
+		Broker: c.broker, Cluster: brokerView{c.view, c.configs, c.health}, LatestImage: c.controller.Read,
+		Topics: topicRules{c}, Registerer: n.reg,
+	})
+	cfg := apiConfig(n, c, n.cfg.HTTP)
+	s, err := httpserver.StartGateway(cfg, n.gateway)
+	if err != nil {
+		return err
+	}
+	n.gatewayServer.Store(s)
+	registerListener(n.reg, "http", "the HTTP gateway", s)
+	n.log.Info("serving records over HTTP", "addr", s.Addr(), "access", n.cfg.HTTP.For(n.cfg), "tls", cfg.TLS != nil)
+	return nil
+}
+
+// closeGateway ends streams and long polls, and lets the other requests finish.
+func (p *gatewayPort) closeGateway() error {
+	s := p.gatewayServer.Load()
+	if s == nil {
+		return nil
+	}
+	p.gateway.Drain()
+	defer p.gateway.Wait()
+	return s.Close()
+}
+
+// HTTPAddr returns the address for records and jobs over HTTP once the node is ready, empty if it has
+// none.
+func (p *gatewayPort) HTTPAddr() string {
+	if s := p.gatewayServer.Load(); s != nil {
+		return s.Addr()
+	}
+	return ""
+}
+
+// topicRules implements gateway.Topics.
+type topicRules struct{ c *Core }
+
+func (r topicRules) MaxBatchBytes(t *metadata.Topic) int {
+	return r.c.configs.inImage(t.Name).MaxMessageBytes
+}
+
+func (r topicRules) Faults(ctx context.Context, t *metadata.Topic, batch []byte) ([]partition.RecordError, error) {
+	cfg := r.c.configs.inImage(t.Name)
+	if faults := r.c.partitions.Faults(batch, &cfg); len(faults) > 0 || !guard.Applies(t) {
+		return faults, nil
+	}
+	verdict, err := guard.Check(t, batch, func(claims []guard.Claim) ([]guard.Claim, error) {
+		return r.c.Registry.Deny(ctx, claims, request.RemoteGrace)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return verdict.Faults, nil
+}

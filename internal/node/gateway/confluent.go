@@ -1,0 +1,226 @@
+package gateway
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"mime"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// This file has the writes of Confluent's REST API v2, with Strimzi's headers, timestamps and text format.
+
+// serveProduce also waits for the records with Strimzi's async=true, because status 200 promises them.
+func serveProduce(x *exchange) error {
+	decode, err := formatOf(x.r.Header.Get("Content-Type"))
+	if err != nil {
+		return err
+	}
+	index := anyPartition
+	if text := x.r.PathValue("partition"); text != "" {
+		if index, err = parsePartition(text); err != nil {
+			return err
+		}
+	}
+	body, err := x.body()
+	if err != nil {
+		return err
+	}
+	var in input
+	if err := in.readConfluent(body, decode, index); err != nil {
+		return err
+	}
+	outcomes, err := x.write(&in)
+	if outcomes == nil {
+		return err
+	}
+	type offset struct {
+		Partition *int32  `json:"partition"`
+		Offset    *int64  `json:"offset"`
+		ErrorCode *int    `json:"error_code"`
+		Error     *string `json:"error"`
+	}
+	offsets := make([]offset, len(outcomes))
+	for i, o := range outcomes {
+		if o.refusal == nil {
+			offsets[i] = offset{Partition: &outcomes[i].Partition, Offset: o.Offset}
+		} else {
+			offsets[i] = offset{ErrorCode: &o.Code, Error: &o.Message}
+		}
+	}
+	x.answer(statusOf(err), marshal(struct {
+		*refusal
+		Offsets     []offset `json:"offsets"`
+		KeySchema   *int     `json:"key_schema_id"`
+		ValueSchema *int     `json:"value_schema_id"`
+	}{refusal: refusalOf(err), Offsets: offsets}))
+	return nil
+}
+
+// A format reads the next record of a body.
+type format func(*json.Decoder) (*kgo.Record, error)
+
+// formatOf returns the format of a content type. Version 1 has the same bodies.
+func formatOf(contentType string) (format, error) {
+	media, _, _ := mime.ParseMediaType(contentType)
+	switch strings.Replace(strings.TrimPrefix(media, "application/"), ".v1+", ".v2+", 1) {
+	case "vnd.kafka.json.v2+json":
+		return embedded(jsonKey, jsonValue), nil
+	case "vnd.kafka.binary.v2+json", "vnd.kafka.v2+json", "vnd.kafka+json", "json", "octet-stream":
+		decoded := func(b []byte) []byte { return b }
+		return embedded(decoded, decoded), nil
+	case "vnd.kafka.text.v2+json":
+		return embedded(textValue, textValue), nil
+	case "vnd.kafka.avro.v2+json", "vnd.kafka.protobuf.v2+json", "vnd.kafka.jsonschema.v2+json":
+		return nil, Refuse(http.StatusUnsupportedMediaType, "the node does not serialize records by schemas: "+
+			"use a serializer for the schema registry, and send its bytes as application/vnd.kafka.binary.v2+json")
+	}
+	return nil, Refuse(http.StatusUnsupportedMediaType, "the Content-Type must be application/vnd.kafka.json.v2+json or "+
+		"application/vnd.kafka.binary.v2+json: to write any body as one value, POST it to /topics/TOPIC/records")
+}
+
+// embedded returns the format whose keys and values are decoded as T, and then turned into bytes.
+func embedded[T any](key, value func(T) []byte) format {
+	type header struct {
+		Key   string
+		Value []byte
+	}
+	return func(from *json.Decoder) (*kgo.Record, error) {
+		var given *struct {
+			Key, Value T
+			Partition  *int32
+			Timestamp  *int64
+			Headers    short[header]
+		}
+		if err := from.Decode(&given); err != nil {
+			return nil, err
+		}
+		if given == nil {
+			return nil, errors.New("it is null")
+		}
+		r := &kgo.Record{Key: key(given.Key), Value: value(given.Value), Partition: anyPartition}
+		if given.Partition != nil {
+			if r.Partition = *given.Partition; r.Partition < 0 {
+				return nil, errors.New("its partition is negative")
+			}
+		}
+		if given.Timestamp != nil {
+			r.Timestamp = time.UnixMilli(*given.Timestamp)
+		}
+		for _, h := range given.Headers {
+			r.Headers = append(r.Headers, kgo.RecordHeader(h))
+		}
+		return r, nil
+	}
+}
+
+func textValue(text *string) []byte {
+	if text == nil {
+		return nil
+	}
+	return []byte(*text)
+}
+
+// jsonValue returns valid JSON without white space, and nil for null.
+func jsonValue(raw json.RawMessage) []byte {
+	if raw == nil || string(raw) == "null" {
+		return nil
+	}
+	if raw[0] == '"' || !bytes.ContainsAny(raw, " \t\r\n") {
+		return raw
+	}
+	compact := bytes.NewBuffer(make([]byte, 0, len(raw)))
+	_ = json.Compact(compact, raw)
+	return compact.Bytes()
+}
+
+var jsonString = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
+
+// jsonKey is jsonValue with strings spelt as Jackson does, which writes the keys in Confluent's proxy.
+// So Python's "\u00e9" and JavaScript's "é" are one key, and stay in the partition that they had there.
+func jsonKey(raw json.RawMessage) []byte {
+	key := jsonValue(raw)
+	if !slices.ContainsFunc(key, func(c byte) bool { return c == '\\' || c >= utf8.RuneSelf }) || !utf8.Valid(key) {
+		return key
+	}
+	return jsonString.ReplaceAllFunc(key, func(quoted []byte) []byte {
+		var text string
+		_ = json.Unmarshal(quoted, &text)
+		out := []byte{'"'}
+		for _, unit := range utf16.Encode([]rune(text)) {
+			c := rune(unit)
+			if at := strings.IndexRune("\"\\\b\f\n\r\t", c); at >= 0 {
+				out = append(out, '\\', `"\bfnrt`[at])
+			} else if c < ' ' || utf16.IsSurrogate(c) {
+				out = fmt.Appendf(out, `\u%04X`, unit)
+			} else {
+				out = utf8.AppendRune(out, c)
+			}
+		}
+		return append(out, '"')
+	})
+}
+
+var errEnvelope = malformed(`the body must be JSON of the form {"records":[{"value":...}]}`)
+
+// readConfluent reads a body. Unless index is anyPartition, all records go there.
+func (in *input) readConfluent(body []byte, decode format, index int32) error {
+	from := jsonDecoder(body)
+	if !nextIs(from, '{') {
+		return errEnvelope
+	}
+	for from.More() {
+		switch name, _ := from.Token(); name {
+		case "records":
+			if err := in.readList(from, decode, index); err != nil {
+				return err
+			}
+		case "key_schema", "key_schema_id", "value_schema", "value_schema_id": // These formats have no use for them.
+			if from.Decode(new(json.RawMessage)) != nil {
+				return errEnvelope
+			}
+		default:
+			return errEnvelope
+		}
+	}
+	if !nextIs(from, '}') {
+		return errEnvelope
+	}
+	return expectEnd(from)
+}
+
+func (in *input) readList(from *json.Decoder, decode format, index int32) error {
+	if !nextIs(from, '[') {
+		return errEnvelope
+	}
+	for from.More() {
+		r, err := decode(from)
+		if err != nil {
+			return in.unreadable(err)
+		}
+		if index != anyPartition {
+			r.Partition = index
+		}
+		if err := in.add(r); err != nil {
+			return err
+		}
+	}
+	if !nextIs(from, ']') {
+		return errEnvelope
+	}
+	return nil
+}
+
+func nextIs(from *json.Decoder, want json.Delim) bool {
+	got, _ := from.Token()
+	return got == want
+}

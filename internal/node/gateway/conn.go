@@ -1,0 +1,134 @@
+package gateway
+
+import (
+	"context"
+	"encoding/binary"
+	"net/http"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/kafka/payload"
+	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/kafka/server"
+)
+
+// clientID is the name of all HTTP clients in quotas and logs.
+const clientID = "http"
+
+// Conn is the connection to the broker that serves one HTTP connection. It makes the client wait for its
+// quotas, and holds nothing that a client could miss on another connection. Its zero value is ready for
+// use, by one request at a time.
+type Conn struct {
+	who    auth.Connection
+	begin  server.Begin
+	hold   func(context.Context)
+	closed func() // nil before the first request
+	broken bool   // the broker takes no further request on it
+	topic  topic  // the last one that the client has named
+}
+
+// Close ends the connection to the broker.
+func (c *Conn) Close() {
+	if c.closed != nil {
+		c.closed()
+	}
+	*c = Conn{}
+}
+
+// open connects to the broker, unless the last request's connection serves this client too. A sick node's
+// broker would send an old connection away.
+func (c *Conn) open(cfg *Config, who Client) {
+	same := c.who.User == who.User && c.who.Certificate == who.Certificate
+	if c.closed != nil && same && !c.broken && !cfg.Cluster.Health().Shunned() {
+		return
+	}
+	c.Close()
+	c.who = who.Connection
+	c.who.Listener = request.HTTPListener
+	_, c.begin, c.hold, c.closed = cfg.Broker.Connect(c.who)
+	if who.Entered != nil {
+		who.Entered()
+	}
+}
+
+// awaitQuota waits while the client has used up a quota, for limit at most.
+func (x *exchange) awaitQuota(limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(x.ctx, limit)
+	defer cancel()
+	x.conn.hold(ctx)
+	switch {
+	case x.ctx.Err() != nil:
+		return errStopping // or the client has left, and reads no answer
+	case ctx.Err() != nil:
+		return Refuse(http.StatusTooManyRequests, "you have used up a quota: try again later")
+	}
+	return nil
+}
+
+// ask has the broker answer a request of a flexible version. Its errors are refusals.
+func ask[R kmsg.Response](ctx context.Context, x *exchange, req kmsg.Request) (answer R, err error) {
+	// The frame is never reused, because partitions keep the batches in it.
+	frame := make([]byte, 0, frameBytes(req))
+	frame = binary.BigEndian.AppendUint16(frame, uint16(len(clientID)))
+	frame = append(frame, clientID...)
+	frame = append(frame, 0) // no tagged fields
+	finish, _, err := x.conn.begin(ctx, req.Key(), req.GetVersion(), req.AppendTo(frame))
+	if err != nil {
+		x.conn.broken = true
+		return answer, Refuse(http.StatusServiceUnavailable, "%v", err)
+	}
+	resp := req.ResponseKind()
+	parts, release, err := finish(ctx)
+	if err != nil {
+		x.conn.broken = true
+	} else {
+		defer release()
+		err = x.decode(parts, resp)
+	}
+	switch key := kmsg.Key(req.Key()); {
+	case err == nil:
+		return resp.(R), nil
+	case key == kmsg.Produce, key == kmsg.ShareAcknowledge:
+		return answer, Refuse(http.StatusGatewayTimeout, "%v", err)
+	}
+	return answer, Refuse(http.StatusServiceUnavailable, "%v", err)
+}
+
+// frameBytes estimates the size of a request, so that its batches are copied only once.
+func frameBytes(req kmsg.Request) int {
+	size := 128
+	if produce, ok := req.(*kmsg.ProduceRequest); ok {
+		for _, p := range produce.Topics[0].Partitions {
+			size += len(p.Records) + 16
+		}
+	}
+	return size
+}
+
+// decode copies an answer out of the broker's buffers and files. If it has records, the request first gets
+// memory for them and for their JSON.
+func (x *exchange) decode(parts []payload.Part, resp kmsg.Response) (err error) {
+	size := 0
+	for i := range parts {
+		size += parts[i].Len()
+	}
+	if key := kmsg.Key(resp.Key()); size > freeBytes && (key == kmsg.Fetch || key == kmsg.ShareFetch) {
+		if err := x.memory.need(x.ctx, size+pageBytes); err != nil {
+			return err
+		}
+	}
+	frame := make([]byte, 0, size)
+	for i := range parts {
+		if frame, err = parts[i].AppendTo(frame); err != nil {
+			return err
+		}
+	}
+	return resp.ReadFrom(frame[1:]) // The header has no tagged fields.
+}
+
+// millisUntil returns the time that a long poll of the broker may take.
+func millisUntil(t time.Time) int32 {
+	return int32(max(time.Until(t)+time.Millisecond-1, 0) / time.Millisecond)
+}

@@ -1,0 +1,150 @@
+package gateway
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
+)
+
+// exchange is one HTTP request with its answer.
+type exchange struct {
+	g     *Gateway
+	w     http.ResponseWriter
+	r     *http.Request
+	ctx   context.Context // ends when the client leaves
+	conn  *Conn
+	admit func() (Client, error)
+
+	route     *route
+	query     url.Values
+	memory    portion
+	streaming bool // the head of a stream has been sent
+}
+
+var errStopping = Refuse(http.StatusServiceUnavailable, "this node stops: try again, at another one")
+
+// serve answers the request, unless it returns an error.
+func (x *exchange) serve() error {
+	if err := x.findRoute(); err != nil {
+		return err
+	}
+	if x.g.running.Err() != nil {
+		return errStopping
+	}
+	who, err := x.admit()
+	if err != nil {
+		return err
+	}
+	if x.query, err = x.route.parseQuery(x.r.URL.RawQuery); err != nil {
+		return err
+	}
+	x.memory = x.g.room.enter(cmp.Or(who.User, who.Certificate) + "@" + auth.HostOf(who.Remote).String())
+	x.conn.open(&x.g.cfg, who)
+	if err := x.awaitQuota(maxWait); err != nil {
+		return err
+	}
+	return x.route.serve(x)
+}
+
+// waiting runs a stream or a long poll, during which x.ctx also ends when the node stops.
+func (x *exchange) waiting(run func() error) error {
+	defer x.g.waiting.Add(-1)
+	if x.g.waiting.Add(1) > maxWaiting {
+		return Refuse(http.StatusServiceUnavailable, "%d requests wait at this node already: try again, or at another one", maxWaiting)
+	}
+	ctx, cancel := context.WithCancel(x.ctx)
+	defer cancel()
+	defer context.AfterFunc(x.g.running, cancel)()
+	x.ctx = ctx
+	return run()
+}
+
+// polling runs a request that has the parameter wait. run gets the end of that time.
+func (x *exchange) polling(run func(until time.Time) error) error {
+	wait, err := parseWait(x.query.Get("wait"))
+	if err != nil {
+		return err
+	}
+	if wait == 0 {
+		return run(time.Now())
+	}
+	return x.waiting(func() error { return run(time.Now().Add(wait)) })
+}
+
+// pause waits between two attempts. It returns false if the request has ended.
+func (x *exchange) pause() bool { return clock.Sleep(x.ctx, clock.System{}, retryPause) == nil }
+
+// retrying repeats an attempt while it fails with status 503, as during an election, for patience at most.
+func (x *exchange) retrying(attempt func() error) error {
+	for late := time.Now().Add(patience); ; {
+		err := attempt()
+		if statusOf(err) != http.StatusServiceUnavailable || x.conn.broken || time.Now().After(late) || !x.pause() {
+			return err
+		}
+	}
+}
+
+// marshal returns a line of JSON. No type of this package fails to be encoded.
+func marshal(v any) []byte {
+	var b bytes.Buffer
+	out := json.NewEncoder(&b)
+	out.SetEscapeHTML(false)
+	_ = out.Encode(v)
+	return b.Bytes()
+}
+
+// answer sends the whole answer.
+func (x *exchange) answer(status int, body []byte) {
+	x.w.Header().Set("Content-Length", strconv.Itoa(len(body)))
+	x.begin(status, x.route.answers)
+	_ = x.send(body) // The connection ends after an error.
+}
+
+func (x *exchange) begin(status int, contentType string) {
+	x.g.requests.WithLabelValues(x.route.name, strconv.Itoa(status)).Inc()
+	x.w.Header().Set("Content-Type", contentType)
+	if passing(status) {
+		x.w.Header().Set("Retry-After", "1")
+	}
+	x.w.WriteHeader(status)
+}
+
+// A client must take pieceBytes of an answer within pieceTimeout, or it loses its connection.
+const (
+	pieceBytes   = 256 << 10
+	pieceTimeout = 20 * time.Second
+)
+
+// send writes bytes to the client. The request holds memory only for them meanwhile, and none afterwards.
+func (x *exchange) send(b []byte) error {
+	x.memory.set(len(b))
+	defer x.memory.set(0)
+	control := http.NewResponseController(x.w)
+	for piece := range slices.Chunk(b, pieceBytes) {
+		_ = control.SetWriteDeadline(time.Now().Add(pieceTimeout))
+		if _, err := x.w.Write(piece); err != nil {
+			return err
+		}
+	}
+	return control.Flush()
+}
+
+// refuse tells the client of an error.
+func (x *exchange) refuse(why *refusal) {
+	if x.wantsStream() && passing(why.status) {
+		_ = x.sendRefusal(why, x.r.Header.Get(lastEventID))
+		return
+	}
+	x.memory.set(0)
+	x.discardBody()
+	x.answer(why.status, marshal(why))
+}

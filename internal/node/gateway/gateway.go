@@ -1,0 +1,114 @@
+package gateway
+
+import (
+	"context"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/health"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/kafka/server"
+	"github.com/chronik-go/chronik/internal/partition"
+)
+
+const (
+	// maxWait bounds a long poll, and the wait for a quota.
+	maxWait = 30 * time.Second
+	// maxWaiting bounds the streams and long polls of a node.
+	maxWaiting = 1024
+	// patience is how long a request waits for a leader, a coordinator or memory, and retryPause is the
+	// time between its attempts.
+	patience   = 5 * time.Second
+	retryPause = 100 * time.Millisecond
+)
+
+// Config configures a Gateway. All fields are required.
+type Config struct {
+	Broker  server.Handler
+	Cluster Cluster
+	// LatestImage waits until this node has the cluster's present metadata.
+	LatestImage func(context.Context) (*metadata.Image, error)
+	Topics      Topics
+	Registerer  prometheus.Registerer
+}
+
+// Cluster is the part of request.Cluster that the gateway needs.
+type Cluster interface {
+	Image() *metadata.Image
+	Leader(raftGroup uint64) (node, epoch int32)
+	Health() *health.Status
+}
+
+// Topics tells in advance which batches a topic refuses. Its partitions check them again.
+type Topics interface {
+	// MaxBatchBytes returns the topic's max.message.bytes.
+	MaxBatchBytes(*metadata.Topic) int
+	// Faults returns the first invalid records of a batch. It fails if the schema registry can't be asked.
+	Faults(ctx context.Context, t *metadata.Topic, batch []byte) ([]partition.RecordError, error)
+}
+
+// Client is the sender of a request.
+type Client struct {
+	auth.Connection
+	// Entered logs the client's login. It is called once for a connection, and may be nil.
+	Entered func()
+}
+
+// Gateway answers HTTP requests. It is safe for concurrent use.
+type Gateway struct {
+	cfg      Config
+	room     *room
+	waiting  atomic.Int64
+	requests *prometheus.CounterVec
+
+	running context.Context // ends with Drain
+	drain   context.CancelFunc
+	serving sync.RWMutex // Each request holds it for reading.
+}
+
+// New returns a Gateway. Drain and Wait end it.
+func New(cfg Config) *Gateway {
+	g := &Gateway{cfg: cfg, room: newRoom()}
+	g.running, g.drain = context.WithCancel(context.Background())
+	g.requests = prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "chronik_http_requests_total", Help: "Requests that the HTTP gateway has answered, by operation and status.",
+	}, []string{"operation", "status"})
+	gauge := func(name, help string, value func() int64) prometheus.Collector {
+		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) })
+	}
+	cfg.Registerer.MustRegister(g.requests,
+		gauge("chronik_http_waiting_requests", "Streams and long polls of the HTTP gateway.", g.waiting.Load),
+		gauge("chronik_http_memory_bytes", "Bytes that bodies and answers hold in the HTTP gateway.", g.room.all.InUse))
+	return g
+}
+
+// Drain ends streams and long polls, and refuses new requests, because the node stops.
+func (g *Gateway) Drain() { g.drain() }
+
+// Wait waits for the requests under way. It follows Drain.
+func (g *Gateway) Wait() {
+	g.serving.Lock()
+	defer g.serving.Unlock()
+}
+
+// Serve answers a request that has come over conn. admit identifies its sender, or returns an error of
+// Refuse. A request that has waited for records calls it again.
+func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, conn *Conn, admit func() (Client, error)) {
+	g.serving.RLock()
+	defer g.serving.RUnlock()
+	x := &exchange{g: g, w: w, r: r, ctx: r.Context(), conn: conn, admit: admit, route: &noRoute}
+	defer x.memory.leave()
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	if g.cfg.Cluster.Health().Shunned() { // The load balancer can then choose a sound node.
+		w.Header().Set("Connection", "close")
+	}
+	if err := x.serve(); err != nil {
+		x.refuse(refusalOf(err))
+	}
+}

@@ -1,0 +1,186 @@
+package gateway
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/storage/notation"
+)
+
+const (
+	// maxRecords bounds the records of a request.
+	maxRecords = 100_000
+	// anyPartition is the partition of a record whose client has chosen none.
+	anyPartition int32 = -1
+	// recordCost and headerCost are about the bytes of memory that a record and a header take besides
+	// their content.
+	recordCost, headerCost = 256, 48
+)
+
+// input has the records of a write.
+type input struct {
+	records []*kgo.Record
+	size    int // of their memory, in bytes
+}
+
+func (in *input) add(r *kgo.Record) error {
+	in.records = append(in.records, r)
+	in.size += recordCost + len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		in.size += headerCost + len(h.Key) + len(h.Value)
+	}
+	if len(in.records) > maxRecords || in.size > clientBytes {
+		return Refuse(http.StatusRequestEntityTooLarge, "a request has at most %d records, and fewer if they have many headers: "+
+			"send several requests", maxRecords)
+	}
+	return nil
+}
+
+// unreadable returns the error for the next record.
+func (in *input) unreadable(err error) error {
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		err = fmt.Errorf("%s can't be a JSON %s in this format", strings.ToLower(cmp.Or(wrong.Field, "it")), wrong.Value)
+	}
+	return malformed("record %d: %.300v", len(in.records)+1, err)
+}
+
+func serveWrite(x *exchange) error {
+	common, err := commonFields(x.query, x.r.Header, time.Now())
+	if err != nil {
+		return err
+	}
+	read := inputs[cmp.Or(x.query.Get("input"), "value")]
+	if read == nil {
+		return malformed("input=%.40s is unknown: write value, lines or json", x.query.Get("input"))
+	}
+	body, err := x.body()
+	if err != nil {
+		return err
+	}
+	var in input
+	if err := read(&in, body, common); err != nil {
+		return err
+	}
+	outcomes, err := x.write(&in)
+	if outcomes == nil {
+		return err
+	}
+	x.answer(statusOf(err), marshal(struct {
+		*refusal
+		Offsets []outcome `json:"offsets"`
+	}{refusalOf(err), outcomes}))
+	return nil
+}
+
+// credentials are the headers of a request that are never copied into records.
+var credentials = []string{"Authorization", "Proxy-Authorization", "Cookie"}
+
+// commonFields returns the fields that the parameters give to all records of a request.
+func commonFields(query url.Values, header http.Header, now time.Time) (r kgo.Record, err error) {
+	if query.Has("key") {
+		r.Key = []byte(query.Get("key"))
+	}
+	r.Partition = anyPartition
+	if query.Has("partition") {
+		if r.Partition, err = parsePartition(query.Get("partition")); err != nil {
+			return r, err
+		}
+	}
+	if query.Has("time") {
+		if r.Timestamp, err = parseTime(query.Get("time"), now); err != nil {
+			return r, err
+		}
+	}
+	for _, text := range query["header"] {
+		name, value, ok := strings.Cut(text, ":")
+		if !ok {
+			return r, malformed("header=%.40s is not of the form NAME:VALUE", text)
+		}
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
+	}
+	kept := map[string]bool{}
+	for _, name := range query["keep"] {
+		canonical := http.CanonicalHeaderKey(name)
+		if slices.Contains(credentials, canonical) {
+			return r, malformed("keep=%s would show your credentials to every reader", name)
+		}
+		if kept[canonical] || strings.ContainsAny(name, ", :") {
+			return r, malformed("keep=%.40s: give keep once for each header", name)
+		}
+		kept[canonical] = true
+		for _, value := range header[canonical] {
+			r.Headers = append(r.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
+		}
+	}
+	return r, nil
+}
+
+// inputs has the readers of bodies, by the parameter input.
+var inputs = map[string]func(in *input, body []byte, common kgo.Record) error{
+	"value": (*input).readValue, "lines": (*input).readLines, "json": (*input).readJSON,
+}
+
+func (in *input) readValue(body []byte, common kgo.Record) error {
+	common.Value = body
+	return in.add(&common)
+}
+
+// readLines makes a value of each line that is not empty.
+func (in *input) readLines(body []byte, common kgo.Record) error {
+	for line := range bytes.Lines(withoutBOM(body)) {
+		line = bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))
+		if len(line) == 0 {
+			continue
+		}
+		if err := in.readValue(line, common); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readJSON reads records as chronik consume -o json prints them. As in chronik produce, the partitions
+// that they came from do not count.
+func (in *input) readJSON(body []byte, common kgo.Record) error {
+	if !utf8.Valid(body) { // Package json would replace the bytes.
+		return malformed("the body is not UTF-8: give other bytes as key_base64 and value_base64")
+	}
+	from := jsonDecoder(body)
+	for from.More() {
+		var given struct {
+			notation.RecordInput
+			Headers short[notation.Header] `json:"headers"`
+		}
+		if err := from.Decode(&given); err != nil {
+			return malformed("%v (to write each line as a value, give input=lines)", in.unreadable(err))
+		}
+		given.Record.Headers = given.Headers
+		r, err := given.ToProduce()
+		if err != nil {
+			return in.unreadable(err)
+		}
+		r.Partition = common.Partition
+		r.Headers = append(r.Headers, common.Headers...)
+		if r.Key == nil {
+			r.Key = common.Key
+		}
+		if r.Timestamp.IsZero() {
+			r.Timestamp = common.Timestamp
+		}
+		if err := in.add(r); err != nil {
+			return err
+		}
+	}
+	return expectEnd(from)
+}

@@ -1,0 +1,106 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/storage/notation"
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// pageBytes bounds the JSON of the records in an answer, unless it has only one.
+const pageBytes = 1 << 20
+
+// errFull ends a walk through records, because the answer takes no more.
+var errFull = errors.New("the answer is full")
+
+// page collects the records or the jobs of an answer.
+type page struct {
+	x     *exchange
+	most  int // items
+	limit int // bytes
+	count int
+	items []byte // their JSON, with commas between them
+}
+
+// add adds an item, or returns errFull. The first item is taken whatever its size, unless memory lacks.
+func (p *page) add(item any) error {
+	if p.count == p.most {
+		return errFull
+	}
+	line := marshal(item)
+	size := len(p.items) + len(line)
+	if p.count > 0 && size > p.limit {
+		return errFull
+	}
+	if size > freeBytes {
+		if err := p.x.memory.need(p.x.ctx, max(size, pageBytes)); err != nil {
+			return err
+		}
+	}
+	if p.count > 0 {
+		p.items = append(p.items, ',')
+	}
+	p.items = append(p.items, line[:len(line)-1]...)
+	p.count++
+	return nil
+}
+
+// finish returns a line with a JSON object: the items under a name, and then the fields of rest.
+func (p *page) finish(name string, rest any) []byte {
+	items := p.items
+	p.items = nil
+	return slices.Concat([]byte(`{"`+name+`":[`), items, []byte("],"), marshal(rest)[1:])
+}
+
+// eachBatch calls visit with the whole batches of a fetch, until it fails.
+func eachBatch(batches []byte, visit func(h record.Header, batch []byte) error) error {
+	for {
+		h, err := record.ParseHeader(batches)
+		if err != nil || h.Size() > len(batches) {
+			return nil
+		}
+		if err := visit(h, batches[:h.Size()]); err != nil {
+			return err
+		}
+		batches = batches[h.Size():]
+	}
+}
+
+// eachRecord calls visit with the records of a batch from an offset on, until it fails. It holds about
+// pageBytes of decompressed records at a time.
+func eachRecord(ctx context.Context, h record.Header, batch []byte, from int64, visit func(offset int64, r record.Record) error) error {
+	for from <= h.LastOffset() {
+		if ctx.Err() != nil {
+			return errStopping
+		}
+		left := pageBytes
+		excerpt, err := record.Excerpt(batch, from, &left)
+		if err != nil {
+			return fmt.Errorf("the batch at offset %d can't be decoded: %w", h.BaseOffset, err)
+		}
+		err = record.Records(excerpt, len(excerpt), func(r record.Record) error {
+			offset := h.BaseOffset + int64(r.OffsetDelta)
+			from = offset + 1
+			return visit(offset, r)
+		})
+		if err != nil || left > 0 {
+			return err
+		}
+	}
+	return nil
+}
+
+// shown returns a record as clients see it. It is valid as long as r.
+func shown(topic string, index int32, offset int64, r record.Record) notation.Record {
+	full := kgo.Record{Topic: topic, Partition: index, Offset: offset, Timestamp: time.UnixMilli(r.Timestamp), Key: r.Key, Value: r.Value}
+	for _, h := range r.Headers {
+		full.Headers = append(full.Headers, kgo.RecordHeader{Key: string(h.Key), Value: h.Value})
+	}
+	return notation.NewRecord(&full)
+}

@@ -1,0 +1,211 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// reader reads a topic from a cursor on, and moves the cursor.
+type reader struct {
+	x      *exchange
+	name   string // of the topic
+	most   int    // records in an answer
+	cursor *cursor
+	ends   map[int32]int64 // of the partitions that have answered the last fetch
+}
+
+func serveRead(x *exchange) (err error) {
+	r := &reader{x: x, name: x.r.PathValue("topic"), ends: map[int32]int64{}}
+	if r.most, err = parseMax(x.query, maxRecords, maxRecords); err != nil {
+		return err
+	}
+	if r.cursor, err = r.firstCursor(); err != nil {
+		return err
+	}
+	if x.wantsStream() {
+		return x.waiting(r.stream)
+	}
+	return x.polling(func(until time.Time) error {
+		answer, err := r.next(until)
+		if err == nil {
+			x.answer(http.StatusOK, answer)
+		}
+		return err
+	})
+}
+
+// next returns the next answer. If there are no records, it waits for some until a time. After an error the
+// cursor has passed no record.
+func (r *reader) next(until time.Time) ([]byte, error) {
+	x := r.x
+	out := &page{x: x, most: r.most, limit: pageBytes}
+	before := slices.Clone(r.cursor.places)
+	late := time.Now().Add(patience)
+	for {
+		err := x.retrying(func() error {
+			if err := r.fetch(out, until); out.count == 0 {
+				return err
+			}
+			return nil // The next read meets the error again.
+		})
+		if err != nil {
+			return nil, err
+		}
+		// An empty answer must not look like the end while only aborted records or a quota are in the way.
+		now := time.Now()
+		if out.count > 0 || !now.Before(until) && (r.caughtUp() || now.After(late)) {
+			break
+		}
+	}
+	if _, err := x.admit(); err != nil { // The login may have ended during the wait.
+		r.cursor.places = before
+		return nil, err
+	}
+	return out.finish("records", r.progress()), nil
+}
+
+func (r *reader) caughtUp() bool {
+	return !slices.ContainsFunc(r.cursor.places, func(p place) bool { return p.offset < r.ends[p.index] })
+}
+
+// progress returns the fields of an answer besides its records.
+func (r *reader) progress() any {
+	type offset struct {
+		Partition int32  `json:"partition"`
+		Offset    int64  `json:"offset"`
+		End       *int64 `json:"end"`
+	}
+	offsets := make([]offset, len(r.cursor.places))
+	for i, p := range r.cursor.places {
+		offsets[i] = offset{Partition: p.index, Offset: p.offset}
+		if end, ok := r.ends[p.index]; ok {
+			offsets[i].End = &end
+		}
+	}
+	slices.SortFunc(offsets, func(a, b offset) int { return cmp.Compare(a.Partition, b.Partition) })
+	return struct {
+		Cursor  string   `json:"cursor"`
+		Offsets []offset `json:"offsets"`
+	}{r.cursor.String(), offsets}
+}
+
+// fetch asks the broker once, and adds its records to an empty page.
+func (r *reader) fetch(out *page, until time.Time) error {
+	x, c := r.x, r.cursor
+	x.memory.set(0)
+	if err := x.awaitQuota(max(time.Until(until), patience)); err != nil {
+		return err
+	}
+	if err := r.followTopic(); err != nil {
+		return err
+	}
+	resp, err := ask[*kmsg.FetchResponse](x.ctx, x, c.request(until))
+	if err != nil {
+		return err
+	}
+	if err := fromKafka(resp.ErrorCode, nil); err != nil {
+		return err
+	}
+	fetched := resp.Topics[0].Partitions // They are in the order of the request.
+	clear(r.ends)
+	var unread error
+	for i := range fetched {
+		switch err := c.places[i].check(&fetched[i]); {
+		case err == nil:
+			r.ends[c.places[i].index] = fetched[i].LastStableOffset
+		case passing(statusOf(err)): // It must not hold up the other partitions.
+			unread = err
+		default:
+			return err
+		}
+	}
+	first := -1
+	for i := 0; i < len(fetched) && err == nil; i++ {
+		p := &c.places[i]
+		err = p.advance(x.ctx, &fetched[i], func(offset int64, rec record.Record) error {
+			return out.add(shown(r.name, p.index, offset, rec))
+		})
+		if first < 0 && out.count > 0 {
+			first = i
+		}
+	}
+	c.places = slices.Concat(c.places[first+1:], c.places[:first+1]) // Partitions take turns.
+	return cmp.Or(err, unread)
+}
+
+func (c *cursor) request(until time.Time) *kmsg.FetchRequest {
+	from := kmsg.FetchRequestTopic{TopicID: c.topic}
+	for _, p := range c.places {
+		part := kmsg.NewFetchRequestTopicPartition()
+		part.Partition, part.FetchOffset, part.LastFetchedEpoch = p.index, p.offset, p.epoch
+		part.PartitionMaxBytes = pageBytes
+		from.Partitions = append(from.Partitions, part)
+	}
+	req := kmsg.NewPtrFetchRequest()
+	req.Version = 16
+	req.Topics = []kmsg.FetchRequestTopic{from}
+	req.IsolationLevel = request.ReadCommitted
+	req.MinBytes, req.MaxBytes = 1, pageBytes
+	req.MaxWaitMillis = millisUntil(until)
+	return req
+}
+
+// check returns the error of a fetched partition.
+func (p *place) check(got *kmsg.FetchResponseTopicPartition) error {
+	diverged := got.DivergingEpoch
+	switch {
+	case got.ErrorCode == kerr.OffsetOutOfRange.Code:
+		return gone("partition %d no longer has offset %d", p.index, p.offset)
+	case got.ErrorCode != 0:
+		return fromPartition(p.index, got.ErrorCode)
+	case diverged.EndOffset >= p.offset: // The cursor's leader has written nothing, or compaction has removed it.
+		p.epoch = diverged.Epoch
+	case diverged.EndOffset >= 0:
+		return gone("the records of partition %d were replaced from offset %d on", p.index, diverged.EndOffset)
+	}
+	return nil
+}
+
+func gone(format string, args ...any) error {
+	return Refuse(http.StatusGone, format+": begin again without the cursor, and choose a position with from", args...)
+}
+
+// advance calls visit with the committed records of a fetch, and moves behind those that it takes.
+func (p *place) advance(ctx context.Context, got *kmsg.FetchResponseTopicPartition, visit func(int64, record.Record) error) error {
+	coming := got.AbortedTransactions
+	slices.SortFunc(coming, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
+		return cmp.Compare(a.FirstOffset, b.FirstOffset)
+	})
+	aborted := map[int64]bool{} // by producer
+	return eachBatch(got.RecordBatches, func(h record.Header, batch []byte) (err error) {
+		for ; len(coming) > 0 && coming[0].FirstOffset <= h.LastOffset(); coming = coming[1:] {
+			aborted[coming[0].ProducerID] = true
+		}
+		switch {
+		case h.IsControl():
+			delete(aborted, h.ProducerID)
+		case h.IsTransactional() && aborted[h.ProducerID]:
+		default:
+			err = eachRecord(ctx, h, batch, p.offset, func(offset int64, r record.Record) error {
+				err := visit(offset, r)
+				if err == nil {
+					p.offset, p.epoch = offset+1, h.LeaderEpoch
+				}
+				return err
+			})
+		}
+		if err == nil && h.LastOffset() >= p.offset {
+			p.offset, p.epoch = h.LastOffset()+1, h.LeaderEpoch
+		}
+		return err
+	})
+}

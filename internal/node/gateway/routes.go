@@ -1,0 +1,119 @@
+package gateway
+
+import (
+	"cmp"
+	_ "embed"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/chronik-go/chronik/internal/partition/share"
+)
+
+// The types of answers.
+const (
+	plainJSON     = "application/json"
+	confluentJSON = "application/vnd.kafka.v2+json"
+	eventStream   = "text/event-stream"
+)
+
+// route is an operation of openapi.json.
+type route struct {
+	name         string // its operationId, and its label in metrics
+	method, path string
+	params       []string // of the query; those that end with * may be repeated
+	answers      string
+	serve        func(*exchange) error
+}
+
+var routes = []route{
+	{"write", "POST", "/topics/{topic}/records", []string{"key", "partition", "time", "header*", "keep*", "input"}, plainJSON, serveWrite},
+	{"read", "GET", "/topics/{topic}/records", []string{"from", "cursor", "partition*", "max", "wait"}, plainJSON, serveRead},
+	{"take", "POST", "/groups/{group}/take", []string{"topic", "max", "wait"}, plainJSON, serveTake},
+	{"accept", "POST", "/groups/{group}/accept", nil, plainJSON, settling(share.Accept)},
+	{"release", "POST", "/groups/{group}/release", nil, plainJSON, settling(share.Release)},
+	{"reject", "POST", "/groups/{group}/reject", nil, plainJSON, settling(share.Reject)},
+	{"renew", "POST", "/groups/{group}/renew", nil, plainJSON, settling(share.Renew)},
+	{"produce", "POST", "/topics/{topic}", []string{"async"}, confluentJSON, serveProduce},
+	{"produceToPartition", "POST", "/topics/{topic}/partitions/{partition}", []string{"async"}, confluentJSON, serveProduce},
+	{"listTopics", "GET", "/topics", nil, confluentJSON, serveTopics},
+	{"getTopic", "GET", "/topics/{topic}", nil, confluentJSON, serveTopic},
+	{"listPartitions", "GET", "/topics/{topic}/partitions", nil, confluentJSON, servePartitions},
+	{"getPartition", "GET", "/topics/{topic}/partitions/{partition}", nil, confluentJSON, servePartition},
+	{"getOffsets", "GET", "/topics/{topic}/partitions/{partition}/offsets", nil, confluentJSON, serveOffsets},
+	{"getOpenAPI", "GET", "/openapi.json", nil, plainJSON, constant(openAPI)},
+	{"getRoot", "GET", "/", nil, plainJSON, constant(marshal(map[string]string{"openapi": "/openapi.json"}))},
+}
+
+// noRoute stands for the route of a request that has none.
+var noRoute = route{name: "unknown", answers: plainJSON}
+
+//go:embed openapi.json
+var openAPI []byte
+
+func constant(body []byte) func(*exchange) error {
+	return func(x *exchange) error {
+		x.answer(http.StatusOK, body)
+		return nil
+	}
+}
+
+func segments(path string) []string {
+	return strings.FieldsFunc(path, func(c rune) bool { return c == '/' })
+}
+
+// findRoute sets the route, and the values of its path. No http.ServeMux is used, because it would
+// redirect the //topics of clients whose base address ends with a slash.
+func (x *exchange) findRoute() error {
+	given := segments(x.r.URL.EscapedPath())
+	var allowed []string
+	for i := range routes {
+		pattern := segments(routes[i].path)
+		if !slices.EqualFunc(pattern, given, func(p, g string) bool { return p == g || p[0] == '{' }) {
+			continue
+		}
+		if routes[i].method != x.r.Method {
+			allowed = append(allowed, routes[i].method)
+			continue
+		}
+		x.route = &routes[i]
+		for at, p := range pattern {
+			if p[0] == '{' {
+				value, _ := url.PathUnescape(given[at]) // EscapedPath is valid.
+				x.r.SetPathValue(strings.Trim(p, "{}"), value)
+			}
+		}
+		return nil
+	}
+	switch {
+	case allowed != nil:
+		x.w.Header().Set("Allow", strings.Join(allowed, ", "))
+		return Refuse(http.StatusMethodNotAllowed, "this path takes %s", strings.Join(allowed, " and "))
+	case given[0] == "consumers":
+		return Refuse(http.StatusNotFound, "there are no consumer instances: read with GET /topics/TOPIC/records, "+
+			"or take jobs with POST /groups/GROUP/take")
+	case given[0] == "v3", given[0] == "kafka":
+		return Refuse(http.StatusNotFound, "there is no API v3: write with POST /topics/TOPIC/records, or with v2's POST /topics/TOPIC")
+	}
+	return Refuse(http.StatusNotFound, "there is no such path: GET /openapi.json lists all")
+}
+
+// parseQuery reads the parameters of a request, and refuses those that the route does not take.
+func (r *route) parseQuery(raw string) (url.Values, error) {
+	query, err := url.ParseQuery(raw)
+	if err != nil {
+		return nil, malformed("the parameters can't be read (%v): write %% as %%25, and ; as %%3B", err)
+	}
+	for name, values := range query {
+		switch {
+		case slices.Contains(r.params, name+"*"):
+		case !slices.Contains(r.params, name) || strings.HasSuffix(name, "*"):
+			known := strings.ReplaceAll(strings.Join(r.params, ", "), "*", "")
+			return nil, malformed("the parameter %.40q is unknown: this request takes %s", name, cmp.Or(known, "none"))
+		case len(values) > 1:
+			return nil, malformed("the parameter %s is given more than once", name)
+		}
+	}
+	return query, nil
+}

@@ -1,0 +1,66 @@
+package gateway
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A stream sends the answers of reads as server-sent events, with their cursors as ids. A browser's
+// EventSource connects again when a stream ends, but gives up for good after an error status. So an error
+// that passes is sent as an event, even in place of the first answer.
+
+const (
+	lastEventID = "Last-Event-ID"
+	// idleEvents is the time between the events of a stream without records. They keep proxies from closing
+	// it. A fetch at a node that has become sick ends with them too.
+	idleEvents = 8 * time.Second
+)
+
+func (x *exchange) wantsStream() bool {
+	return x.route.name == "read" && strings.Contains(strings.Join(x.r.Header.Values("Accept"), ","), eventStream)
+}
+
+// stream sends events until the client leaves, must go to another node, or can't go on.
+func (r *reader) stream() error {
+	x := r.x
+	for until := time.Now(); ; until = time.Now().Add(idleEvents) {
+		answer, err := r.next(until)
+		if err == nil {
+			if x.sendEvent("message", r.cursor.String(), answer) != nil {
+				return nil
+			}
+			continue
+		}
+		why := refusalOf(err)
+		if !x.streaming && !passing(why.status) {
+			return err
+		}
+		if x.sendRefusal(why, r.cursor.String()) != nil || !passing(why.status) || x.conn.broken || !x.pause() {
+			return nil
+		}
+	}
+}
+
+// sendRefusal sends an error as an event. id is the client's cursor, empty if it has none yet.
+func (x *exchange) sendRefusal(why *refusal, id string) error {
+	if passing(why.status) {
+		return x.sendEvent("unavailable", id, marshal(why))
+	}
+	return x.sendEvent("failure", id, marshal(why))
+}
+
+// sendEvent sends an event with a line of data, and first the head of the stream if that is due.
+func (x *exchange) sendEvent(name, id string, line []byte) error {
+	var head string
+	if !x.streaming {
+		x.streaming = true
+		x.w.Header().Set("Connection", "close")     // The next stream may get another node.
+		x.w.Header().Set("X-Accel-Buffering", "no") // nginx would hold events back.
+		x.begin(http.StatusOK, eventStream)
+		head = "retry: 1000\n"
+	}
+	// The id comes last, so that a client which gets half of the event does not skip its records.
+	return x.send(slices.Concat([]byte(head+"event: "+name+"\ndata: "), line, []byte("id: "+id+"\n\n")))
+}

@@ -1,0 +1,189 @@
+package gateway
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"maps"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/kafka/sharefetch"
+	"github.com/chronik-go/chronik/internal/partition/share"
+	"github.com/chronik-go/chronik/internal/storage/notation"
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// job is a locked record.
+type job struct {
+	notation.Record
+	Attempt int16  `json:"attempt"`
+	Receipt string `json:"receipt"`
+}
+
+// taking is a take in progress.
+type taking struct {
+	x           *exchange
+	group, name string // name is the topic's
+	worker      worker
+	// jobs may exceed pageBytes, because a locked job that is left out loses an attempt. The broker locks
+	// pageBytes of batches, which may be compressed.
+	jobs       page
+	lockMillis int32
+	again      bool // the last fetch has no jobs, but does not prove that none are ready
+}
+
+func serveTake(x *exchange) error {
+	most, err := parseMax(x.query, 1, maxItems)
+	if err != nil {
+		return err
+	}
+	body, err := x.body()
+	if err != nil {
+		return err
+	}
+	if len(bytes.Trim(body, "{} \r\n")) > 0 || x.query.Get("topic") == "" {
+		return malformed("take needs the parameter topic, and has no body: POST /groups/GROUP/take?topic=TOPIC")
+	}
+	t := &taking{
+		x: x, group: x.r.PathValue("group"), name: x.query.Get("topic"), worker: newWorker(),
+		jobs: page{x: x, most: most, limit: maxBody},
+	}
+	return x.polling(t.run)
+}
+
+func (t *taking) run(until time.Time) error {
+	for late := time.Now().Add(patience); ; {
+		err := t.x.retrying(func() error {
+			if err := t.fetch(until); t.jobs.count == 0 {
+				return err
+			}
+			return nil // The jobs are locked, so they must reach the client.
+		})
+		if err != nil {
+			return err
+		}
+		if now := time.Now(); t.jobs.count > 0 || !now.Before(until) && (!t.again || now.After(late)) {
+			break
+		}
+	}
+	t.x.answer(http.StatusOK, t.jobs.finish("jobs", map[string]int32{"lock_ms": t.lockMillis}))
+	return nil
+}
+
+// fetch asks the broker for jobs once.
+func (t *taking) fetch(until time.Time) error {
+	x := t.x
+	x.memory.set(0)
+	if err := x.awaitQuota(max(time.Until(until), patience)); err != nil {
+		return err
+	}
+	from, err := x.topic(t.name, false)
+	if err != nil {
+		return err
+	}
+	resp, err := ask[*kmsg.ShareFetchResponse](x.ctx, x, t.request(from, until))
+	if err != nil {
+		return err
+	}
+	if err := fromKafka(resp.ErrorCode, resp.ErrorMessage); err != nil {
+		return err
+	}
+	t.lockMillis = resp.AcquisitionLockTimeoutMillis
+	t.again = resp.ThrottleMillis > 0
+	lacksState := false
+	for i := range resp.Topics[0].Partitions {
+		got := &resp.Topics[0].Partitions[i]
+		lacksState = lacksState || got.ErrorCode == kerr.UnknownTopicOrPartition.Code
+		err = cmp.Or(err, fromPartition(got.Partition, got.ErrorCode), t.collect(holder{t.worker, from.ID, got.Partition}, got))
+	}
+	if lacksState {
+		return cmp.Or(t.prepareGroup(), Refuse(http.StatusServiceUnavailable, "the group is not ready in all partitions yet: try again"))
+	}
+	return err
+}
+
+// request begins with a random partition, so that a busy one starves no other.
+func (t *taking) request(from topic, until time.Time) *kmsg.ShareFetchRequest {
+	count := len(from.Partitions)
+	first := rand.IntN(count)
+	parts := make([]kmsg.ShareFetchRequestTopicPartition, count)
+	for i := range parts {
+		parts[i].Partition = int32((first + i) % count)
+	}
+	const recordLimit = 1 // KIP-1206
+	return &kmsg.ShareFetchRequest{
+		Version: 2, GroupID: &t.group, MemberID: new(t.worker.member()), ShareSessionEpoch: sharefetch.NoSession,
+		MaxWaitMillis: millisUntil(until), MaxBytes: pageBytes, MaxRecords: int32(t.jobs.most), ShareAcquireMode: recordLimit,
+		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: from.ID, Partitions: parts}},
+	}
+}
+
+// collect adds the locked records of a partition to the answer. Its batches may have other records too, and
+// may lack locked offsets after a compaction.
+func (t *taking) collect(by holder, got *kmsg.ShareFetchResponseTopicPartition) error {
+	if len(got.AcquiredRecords) == 0 {
+		return nil
+	}
+	attempts := map[int64]int16{} // of the locked offsets that are not in the answer yet
+	for _, a := range got.AcquiredRecords {
+		for offset := a.FirstOffset; offset <= a.LastOffset; offset++ {
+			attempts[offset] = a.DeliveryCount
+		}
+	}
+	err := eachBatch(got.Records, func(h record.Header, batch []byte) error {
+		return eachRecord(t.x.ctx, h, batch, got.AcquiredRecords[0].FirstOffset, func(offset int64, r record.Record) error {
+			if len(attempts) == 0 {
+				return errFull
+			}
+			attempt, locked := attempts[offset]
+			if !locked {
+				return nil
+			}
+			err := t.jobs.add(job{shown(t.name, by.Partition, offset, r), attempt, receipt{by, offset}.String()})
+			if err == nil {
+				delete(attempts, offset)
+			}
+			return err
+		})
+	})
+	if len(attempts) == 0 {
+		return nil
+	}
+	t.again = true
+	rest := settlement{x: t.x, group: t.group, kind: share.Gap}
+	if err != nil {
+		rest.kind = share.Release
+	}
+	return cmp.Or(err, rest.acknowledge(by, slices.Sorted(maps.Keys(attempts))))
+}
+
+// prepareGroup joins the group and leaves it, so that its coordinator creates its state in the partitions.
+func (t *taking) prepareGroup() error {
+	// A member that stays behind would keep partitions from the others until its session ends.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.x.ctx), 2*patience)
+	defer cancel()
+	// This creates the coordinators' topic in a new cluster. The heartbeat meets the errors in its answer again.
+	find := &kmsg.FindCoordinatorRequest{Version: 4, CoordinatorKeys: []string{t.group}}
+	if _, err := ask[*kmsg.FindCoordinatorResponse](t.x.ctx, t.x, find); err != nil {
+		return err
+	}
+	heartbeat := func(epoch int32, topics ...string) error {
+		resp, err := ask[*kmsg.ShareGroupHeartbeatResponse](ctx, t.x, &kmsg.ShareGroupHeartbeatRequest{
+			Version: 1, GroupID: t.group, MemberID: t.worker.member(), MemberEpoch: epoch, SubscribedTopicNames: topics,
+		})
+		if err != nil {
+			return err
+		}
+		return fromKafka(resp.ErrorCode, resp.ErrorMessage)
+	}
+	if err := heartbeat(0, t.name); err != nil {
+		return err
+	}
+	return heartbeat(-1)
+}

@@ -1,0 +1,79 @@
+package gateway
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// oneJob makes the topic t with a job, and takes it for the group g.
+func (s site) oneJob() job {
+	s.t.Helper()
+	s.create("t", 1)
+	s.queue("g")
+	s.want("POST /topics/t/records", "job", 200)
+	return s.gets("POST /groups/g/take?topic=t", "job").Jobs[0]
+}
+
+func TestEachReceiptHasItsOwnOutcome(t *testing.T) {
+	s := start(t, 1).with("Connection", "close") // That releases no job.
+	s.create("dlq.t", 1, "errors.deadletterqueue.group.enable=true")
+	s.queue("g", "errors.deadletterqueue.topic.name=dlq.t", "errors.deadletterqueue.copy.record.enable=true")
+	s.want("POST /topics/t/records?input=lines", "a\nb\nc\nd", 200)
+	jobs := s.gets("POST /groups/g/take?topic=t&max=9", "a", "b", "c", "d").Jobs
+	s.gets("POST /groups/g/take?topic=t")
+	s.want("POST /groups/other/accept", receipts(jobs[0]), 409)
+
+	waiting := s.waits("POST /groups/g/take?topic=t&wait=30s")
+	s.want("POST /groups/g/release", receipts(jobs[1], jobs[1]), 200)
+	again := <-waiting
+	if !slices.Equal(again.values(), []string{"b"}) || again.Jobs[0].Attempt != 2 {
+		t.Fatal(again.text)
+	}
+	s.want("POST /groups/g/accept", receipts(jobs...), 409, "1 of 4", jobs[1].Receipt+`","error_code":409`)
+	s.want("POST /groups/g/reject", receipts(again.Jobs...), 200)
+	s.gets("GET /topics/dlq.t/records?from=start&wait=30s", "b")
+	s.want("POST /groups/g/renew", receipts(jobs...), 409, "4 of 4")
+	s.want("POST /groups/g/accept", "[]", 200)
+
+	deleted, err := s.Admin.DeleteGroup(t.Context(), "g") // It has no members.
+	s.must(cmp.Or(err, deleted.Err))
+}
+
+func TestANewGroupBeginsAtTheEndWithItsFirstTake(t *testing.T) {
+	s := start(t, 1)
+	s.create("t", 4)
+	s.want("POST /topics/t/records", "old", 200)
+	var first sync.WaitGroup
+	for range 8 {
+		first.Go(func() {
+			if a := s.ask("POST /groups/a%2Fb/take?topic=t", ""); a.status != 200 || len(a.Jobs) > 0 {
+				t.Error(a.text)
+			}
+		})
+	}
+	first.Wait()
+	s.want("POST /topics/t/records", "new", 200)
+	s.gets("POST /groups/a%2Fb/take?topic=t", "new")
+
+	s.must(s.Admin.CommitAllOffsets(t.Context(), "readers", kadm.OffsetsList{{Topic: "t", LeaderEpoch: -1}}.Offsets()))
+	s.want("POST /groups/readers/take?topic=t", "", 400, "not a share group")
+	s.queue("strict", config.ShareRenew+"=false")
+	s.want("POST /groups/strict/renew", receipts(s.want("POST /groups/strict/take?topic=t", "", 200).Jobs...), 403, config.ShareRenew)
+}
+
+func TestAWorkerThatHasLeftGetsNoJob(t *testing.T) {
+	s := start(t, 1)
+	s.oneJob()
+	conn := s.raw("POST /groups/g/take?topic=t&wait=30s", "Content-Length: 2\r\n\r\n{}")
+	s.eventually("it waits", func() bool { return s.metric("chronik_http_waiting_requests") == 1 })
+	s.must(conn.Close())
+	s.eventually("it has ended", func() bool { return s.metric("chronik_http_waiting_requests") == 0 })
+	s.want("POST /topics/t/records", "next", 200)
+	s.want("POST /groups/g/take?topic=t", "", 200, `"value":"next","attempt":1`)
+}

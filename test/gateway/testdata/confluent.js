@@ -1,0 +1,14 @@
+// Writes with Confluent's client for Node. Arguments: the gateway's URL, and keys.
+const assert = require("assert");
+const KafkaRest = require("kafka-rest");
+
+const [url, ...keys] = process.argv.slice(2);
+const topic = new KafkaRest({ url }).topic("binary");
+topic.partitions.list((err, partitions) => {
+  assert.ifError(err);
+  assert.equal(partitions.length, 7);
+});
+topic.produce(keys.map((key) => ({ key, value: "node" })), (err, answer) => {
+  assert.ifError(err);
+  assert.equal(answer.offsets.length, keys.length);
+});
