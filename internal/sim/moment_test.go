@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/service/tier"
+	"github.com/chronik-go/chronik/internal/sim/engine"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -360,5 +361,44 @@ func TestRestoredOffsetsExpireCountingFromTheRestore(t *testing.T) {
 	}
 	if !c.Run(time.Minute, expired) {
 		t.Error("the offset does not expire")
+	}
+}
+
+// Kafka Streams purges its repartition topics like this, and repeats a purge that has timed out.
+func TestPurgesThatTimeOutDuringACutTakeEffectAfterIt(t *testing.T) {
+	s := newTiered(t, 3, []int32{1, 2, 3})
+	s.untier()
+	s.write(10)
+	_, p := s.leader()
+	s.beforePins(p, func() {
+		for _, before := range []int64{4, 8} {
+			s.trim(before)
+			s.write(1)
+		}
+	})
+	s.backupHas(0, 10)
+	s.await("the purges", func() bool { return p.LogStart() == 8 })
+}
+
+func TestATightDiskGetsItsRoomAndTheBackupAnotherMoment(t *testing.T) {
+	for _, isTiered := range []bool{false, true} {
+		t.Run(fmt.Sprint("tiered=", isTiered), func(t *testing.T) {
+			s := newTiered(t, 1, []int32{1})
+			if !isTiered {
+				s.untier()
+			}
+			s.write(10)
+			disk := s.w.Nodes[0].FS
+			disk.SetCapacity(disk.Used() + 3*engine.ReserveBytes)
+			_, p := s.leader()
+			s.beforePins(p, func() {
+				s.write(5)
+				s.trim(8)
+				if p.LogStart() != 8 {
+					t.Error("the deletion waits for the backup")
+				}
+			})
+			s.backupHas(8, 15)
+		})
 	}
 }

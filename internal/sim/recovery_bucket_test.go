@@ -181,3 +181,30 @@ func TestATakeOverKeepsTheLaterRecordsAsABackup(t *testing.T) {
 		t.Errorf("%s is deleted", last)
 	}
 }
+
+// The survivor has a value that was deleted since, and compaction has left holes in the bucket's records.
+func TestARecoveryTakesACompactedTopicFromTheBucketAsAWhole(t *testing.T) {
+	s := newTiered(t, 3, []int32{1, 2, 3})
+	s.must(s.Topic("table", 1, 3, "compact", 1, 2, 3))
+	put := func(node int32, times int, records ...string) {
+		for range times {
+			_, err := s.Put(node, "table", records...)
+			s.must(err)
+		}
+	}
+	filler := "filler=" + strings.Repeat("x", 400)
+	put(1, 1, "gone=1", "kept=1", "changed=1")
+	s.stopThird()
+	put(1, 1, "gone-", "changed=2")
+	put(1, 30, filler)
+	s.must(cmp.Or(s.Compacted(1, "table"), s.Compacted(2, "table")))
+	s.backUp("b")
+	s.recoverThird()
+	put(3, 1, "kept=2")
+	put(3, 30, filler)
+	s.must(s.Compacted(3, "table"))
+	got, err := s.Read(3, "table", "filler")
+	if strings.TrimPrefix(got, "3:gone- ") != "4:changed=2 35:kept=2" {
+		t.Errorf("the topic has %q (%v)", got, err)
+	}
+}
