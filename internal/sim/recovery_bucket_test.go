@@ -208,3 +208,17 @@ func TestARecoveryTakesACompactedTopicFromTheBucketAsAWhole(t *testing.T) {
 		t.Errorf("the topic has %q (%v)", got, err)
 	}
 }
+
+// At the backup's moment the last records lie behind an open transaction, so only its pin names them.
+func TestARecoveryTakesTheRecordsOfABackupsTail(t *testing.T) {
+	s := newLagging(t)
+	s.lead(1, "t")
+	s.beginTransaction(1)
+	*s.end++
+	s.write(10)
+	s.backUp("b")
+	s.endTransaction(1, true)
+	s.must(s.Run(3 * time.Second))
+	s.recoverThird()
+	s.continuesAt(42)
+}

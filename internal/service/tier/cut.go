@@ -226,6 +226,7 @@ func (j *job) pinCut(ctx context.Context, pin *pinRequest) error {
 	if err := j.writePin(ctx, pin, saved); err != nil {
 		return err
 	}
+	j.tailEnd = cut.End
 	j.t.EndCut(cut.Hold)
 	return nil
 }

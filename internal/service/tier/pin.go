@@ -36,6 +36,7 @@ type pinning struct {
 	pinWrites  int
 	commits    txn.Commits // as of commitsEnd; see readCommits
 	commitsEnd int64
+	tailEnd    int64 // where the records of the last pinned cut end
 }
 
 // pinRequestTicks is after how many ticks a request expires, unless it is repeated.

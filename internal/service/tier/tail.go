@@ -98,3 +98,12 @@ func (j *job) addTail(ctx context.Context, list *objformat.List, cut *partition.
 	list.Epochs = slices.Clip(list.Epochs).Note(epoch, e.from)
 	return j.addObjects(ctx, list, o)
 }
+
+// owesTail reports whether the list lacks records of the last backup's tail, whose transactions have
+// ended since. They are uploaded again with their real outcomes, because recoveries read no pins.
+func (j *job) owesTail() bool {
+	if j.t.List().End >= j.tailEnd {
+		j.tailEnd = 0 // The list is emptied once the last backup is deleted, and must stay so.
+	}
+	return j.tailEnd > 0 && j.tailEnd <= j.t.Settled()
+}

@@ -20,7 +20,7 @@ type uploadPlan struct {
 type backlog struct {
 	from, limit    int64 // the offsets [from, limit) may be uploaded
 	intervalPassed bool  // the list last caught up with the log an upload interval ago, or earlier
-	pinned         bool  // a backup waits for a list that reaches pinEnd
+	pinned         bool  // a backup, or the tail of the last one, needs a list that reaches pinEnd
 	pinEnd         int64
 }
 
@@ -66,7 +66,7 @@ func (j *job) planUpload(cfg *partition.TopicConfig, pin *pinRequest) uploadPlan
 		continuous = true
 	}
 	var plan uploadPlan
-	if continuous || pin != nil {
+	if continuous || pin != nil || j.owesTail() {
 		plan = j.planBacklog(cfg, j.backlog(interval, pin))
 	}
 	j.setDue(plan.due)
@@ -83,6 +83,9 @@ func (j *job) backlog(interval time.Duration, pin *pinRequest) backlog {
 	if pin != nil {
 		b.pinned = true
 		b.pinEnd = pin.end
+	} else if j.owesTail() {
+		b.pinned = true
+		b.pinEnd = j.tailEnd
 	}
 	return b
 }
