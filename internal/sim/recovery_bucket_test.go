@@ -222,3 +222,24 @@ func TestARecoveryTakesTheRecordsOfABackupsTail(t *testing.T) {
 	s.recoverThird()
 	s.continuesAt(42)
 }
+
+// shareGroupStartsAt checks the share group g in the first partition of a topic on node 3.
+func (s tiered) shareGroupStartsAt(topic string, want int64) {
+	s.t.Helper()
+	if got, _, err := s.replica(s.w.Nodes[2], topic).Shares().Progress("g"); got.Start != want || err != nil {
+		s.t.Errorf("the share group starts at %d, want %d (%v)", got.Start, want, err)
+	}
+}
+
+func TestARecoveryTakesTheShareGroupsOfTheLastBackup(t *testing.T) {
+	s := newLagging(t)
+	s.lead(1, "t")
+	s.startShareGroupAt(5)
+	s.backUp("first")
+	s.must(s.Run(3 * time.Second)) // until the sweeps have saved their lists
+	s.startShareGroupAt(25)
+	s.must(s.execute(adminapi.BucketCommand{Create: "second"}))
+	s.await("the second backup", func() bool { return len(s.keys(".done")) == 2 })
+	s.recoverThird()
+	s.shareGroupStartsAt("t", 25)
+}

@@ -153,6 +153,9 @@ func (j *job) finishPin(ctx context.Context, pin *pinRequest) error {
 		j.answer(pin, PinStatus{Obstacle: j.blockingTransaction(pin.end)})
 		return nil
 	case pin.step == StepUpload:
+		if err := j.saveChangedShares(ctx); err != nil { // Recoveries read the list, and not the pin.
+			return err
+		}
 		j.answer(pin, PinStatus{Uploaded: true})
 		return nil
 	case pin.step == StepPin:

@@ -21,8 +21,13 @@ func (j *job) saveShares(ctx context.Context) error {
 	if now.Sub(j.shares.comparedAt) < min(j.s.UploadInterval(), companionInterval) {
 		return nil
 	}
+	return j.saveChangedShares(ctx)
+}
+
+// saveChangedShares is saveShares without the wait.
+func (j *job) saveChangedShares(ctx context.Context) error {
 	if sha256.Sum256(j.t.Saved().Shares) == j.shares.sum {
-		j.shares.comparedAt = now
+		j.shares.comparedAt = j.s.Clock.Now()
 		return nil
 	}
 	return j.saveAfter(ctx, j.changeList(ctx, func(*objformat.List) error { return nil }))
