@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
@@ -242,4 +243,32 @@ func TestARecoveryTakesTheShareGroupsOfTheLastBackup(t *testing.T) {
 	s.await("the second backup", func() bool { return len(s.keys(".done")) == 2 })
 	s.recoverThird()
 	s.shareGroupStartsAt("t", 25)
+}
+
+// The group has subscribed before the topic was created, so all its jobs are the group's, although
+// share.auto.offset.reset is latest. The bucket has the jobs, and not the group's state.
+func TestAShareGroupThatLosesItsStateInANewTopicGetsAllJobs(t *testing.T) {
+	s := newTiered(t, 3, []int32{1, 2, 3})
+	s.ask(&kmsg.FindCoordinatorRequest{CoordinatorKey: "g"}, 2)
+	s.must(s.Run(2 * time.Second))
+	node, _ := s.leader()
+	s.lead(node, metadata.OffsetsTopic)
+	join := &kmsg.ShareGroupHeartbeatRequest{GroupID: "g", MemberID: "m", SubscribedTopicNames: []string{"jobs"}}
+	heartbeat := func() {
+		resp := s.ask(join, 1).(*kmsg.ShareGroupHeartbeatResponse)
+		s.must(kerr.ErrorForCode(resp.ErrorCode))
+		join.MemberEpoch = resp.MemberEpoch
+	}
+	heartbeat()
+	s.must(s.Topic("jobs", 1, 1, "", 1))
+	_, err := s.Put(1, "jobs", "a=1", "b=2")
+	s.must(cmp.Or(err, s.execute(adminapi.BucketCommand{Create: "b"})))
+	s.await("the backup", func() bool { return len(s.keys(".done")) == 1 })
+	s.store.Refusal = objstore.ErrRefused
+	heartbeat()
+	s.must(s.Run(time.Second))
+	s.Kill(3)
+	s.store.Refusal = nil
+	s.recoverThird()
+	s.shareGroupStartsAt("jobs", 0)
 }

@@ -7,8 +7,6 @@ import (
 	"sync"
 
 	"github.com/chronik-go/chronik/internal/coord"
-	"github.com/chronik-go/chronik/internal/coord/group/consumer"
-	delivery "github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
@@ -117,7 +115,7 @@ func (sg *shareGroup) recreate(in map[record.TopicPartition]int64, done func(err
 	for _, t := range sg.state.Topics() {
 		for p := range t.Ready {
 			if _, ok := in[record.TopicPartition{Topic: t.Name, Partition: p}]; ok && sg.env().Topics.WithID(t.ID) != nil {
-				changes = append(changes, ShareChange{Partition: consumer.Partition{Topic: t.ID, Index: p}, Kind: delivery.Create, Start: -1})
+				changes = append(changes, creation(t, p))
 			}
 		}
 	}

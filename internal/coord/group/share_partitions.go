@@ -54,17 +54,24 @@ func (sg *shareGroup) call(changes []ShareChange, then func([]error), dropped fu
 	})
 }
 
+// creation returns the change that creates a group's state in a partition. See share.Topic.Older.
+func creation(t share.Topic, index int32) ShareChange {
+	c := ShareChange{Partition: consumer.Partition{Topic: t.ID, Index: index}, Kind: delivery.Create}
+	if index < t.Older {
+		c.Start = -1
+	}
+	return c
+}
+
 // prepare creates or removes the state in the partitions of pending topics, and writes which of
 // them are finished. The others are tried again. done is called without the lock.
 func (sg *shareGroup) prepare(topics []share.Topic, done func(error)) {
 	var changes []ShareChange
 	for _, t := range topics {
 		for p := t.Ready; p < t.Partitions; p++ {
-			c := ShareChange{Partition: consumer.Partition{Topic: t.ID, Index: p}, Kind: delivery.Create}
+			c := creation(t, p)
 			if t.Deleting {
-				c.Kind = delivery.Delete
-			} else if p < t.Older {
-				c.Start = -1
+				c = ShareChange{Partition: c.Partition, Kind: delivery.Delete}
 			}
 			changes = append(changes, c)
 		}
