@@ -272,3 +272,17 @@ func TestAShareGroupThatLosesItsStateInANewTopicGetsAllJobs(t *testing.T) {
 	s.recoverThird()
 	s.shareGroupStartsAt("jobs", 0)
 }
+
+// A recovery writes the manifest of its backup first, and the object that lists it afterwards.
+func TestAManifestStaysForAWhileBeforeItsBackupIsListed(t *testing.T) {
+	s := newTiered(t, 1, []int32{1})
+	s.upload(1)
+	for range 3 { // Tidying comes once a second.
+		key := objformat.Backup{Name: "b", Began: s.w.Clock.Now()}.Key(objformat.Done)
+		s.must(cmp.Or(objformat.Put(t.Context(), s.store, key, objformat.Manifest{}), s.Run(800*ms)))
+		if s.store.Objects[key] == nil {
+			t.Fatal("the manifest is deleted")
+		}
+	}
+	s.empties(objformat.Backups)
+}

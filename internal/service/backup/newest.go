@@ -100,7 +100,7 @@ func (s *Service) newestOrNone(ctx context.Context) (objformat.Manifest, error) 
 //
 // The object that lists the backup is written last, so that no controller finds it begun and completes
 // it with present records. Sweeps would delete the pins until then, but a new leader sweeps nothing
-// for tier.Limits.Grace.
+// for tier.Limits.Grace. For that time tidy leaves the manifest alone too.
 func (s *Service) keepNewest(ctx context.Context, name string, m objformat.Manifest) error {
 	all, _, err := objformat.ListBackups(ctx, s.store)
 	if err != nil || slices.ContainsFunc(all, func(b objformat.Backup) bool { return b.Name == name }) {

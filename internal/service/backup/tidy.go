@@ -88,7 +88,7 @@ func (s *Service) tidy(ctx context.Context) error {
 // planTidy lists the bucket for decideTidy. It reads the metadata afterwards, so that they know
 // every listed topic, and checks last that this cluster still owns the bucket.
 func (s *Service) planTidy(ctx context.Context) (tidyPlan, error) {
-	_, leftovers, err := objformat.ListBackups(ctx, s.store)
+	leftovers, err := s.oldLeftovers(ctx)
 	if err != nil {
 		return tidyPlan{}, err
 	}
@@ -110,6 +110,14 @@ func (s *Service) planTidy(ctx context.Context) (tidyPlan, error) {
 	plan := decideTidy(folders, notes, func(id uuid.UUID) bool { return img.TopicsByID.At(id) != nil })
 	plan.obsolete = append(leftovers, plan.obsolete...)
 	return plan, nil
+}
+
+// oldLeftovers returns the keys that deleted backups have left. It omits those of backups that began
+// within Grace, because keepNewest may be about to list them.
+func (s *Service) oldLeftovers(ctx context.Context) ([]string, error) {
+	firstYoung := objformat.Backups + objformat.Backup{Began: s.clock.Now().Add(-s.Tier.Grace)}.ID()
+	_, leftovers, err := objformat.ListBackups(ctx, s.store)
+	return slices.DeleteFunc(leftovers, func(key string) bool { return key >= firstYoung }), err
 }
 
 // noteUnknown writes a note without a name for a deleted topic. It leaves the topic to saveImage
