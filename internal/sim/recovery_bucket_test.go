@@ -159,6 +159,9 @@ func TestATopicThatNoSurvivorKnowsIsKeptAsABackup(t *testing.T) {
 	s.must(cmp.Or(err, s.Run(5*time.Second)))
 	s.recoverThird()
 	s.says("before-recovery-")
+	if b, counts := objformat.LastDone(s.status().Backups); counts {
+		t.Errorf("%s counts as the last backup", b.Name)
+	}
 	s.must(s.execute(adminapi.BucketCommand{Restore: "later", From: s.status().Backups[0].Name}))
 	s.must(s.Run(3 * time.Second))
 	if got, err := checks.ReadTiers(s.store, s.replica(s.w.Nodes[2], "later")); !strings.Contains(string(got), "forgotten") {
@@ -177,6 +180,11 @@ func TestATakeOverKeepsTheLaterRecordsAsABackup(t *testing.T) {
 	s.must(err)
 	if pin := m.Topics[0].Partitions[0]; pin.End != 30 {
 		t.Errorf("the backup has %+v, want 30 records", pin)
+	}
+	all, _, err := objformat.ListBackups(t.Context(), c.Config.Store)
+	all = slices.DeleteFunc(all, func(b objformat.Backup) bool { return b.Name == "monday" })
+	if b, counts := objformat.LastDone(all); counts || err != nil {
+		t.Errorf("%q counts as the last backup (%v)", b.Name, err)
 	}
 	if last := slices.Max(s.keys(objformat.Records)); c.Config.Store.Objects[last] == nil {
 		t.Errorf("%s is deleted", last)

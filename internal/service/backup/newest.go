@@ -3,7 +3,6 @@ package backup
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/cluster/controller"
@@ -32,7 +31,7 @@ func (r *clusterRestore) keepBeforeTakeOver(ctx context.Context) error {
 		newest.Image = r.from.Image
 	}
 	newest.Topics = withTopicsOf(newest.Topics, r.from.Topics)
-	return r.keepNewest(ctx, fmt.Sprint("before-take-over-", owner.Epoch-1), newest)
+	return r.keepNewest(ctx, objformat.BeforeTakeOver(owner.Epoch-1), newest)
 }
 
 // withTopicsOf completes the topics of the newest image with those of a backup, because images are
@@ -69,7 +68,7 @@ func (s *Service) keepBeforeRecovery(ctx context.Context, img *metadata.Image) e
 	if err != nil || saved.Incarnation == img.Incarnation {
 		return err
 	}
-	name := fmt.Sprintf("before-recovery-%08x", uint32(img.Incarnation))
+	name := objformat.BeforeRecovery(img.Incarnation)
 	s.log.Warn("the bucket has topics or partitions that no survivor knew: "+
 		"get their records with chronik topic restore TOPIC --from BACKUP", "topics", forgotten, "backup", name)
 	return s.keepNewest(ctx, name, newest)

@@ -219,10 +219,22 @@ func Parallel(clk clock.Clock, n, most int, do func(i int) error) error {
 	return cmp.Or(errs...)
 }
 
-// LastDone returns the latest complete backup of those in a listing.
+// BeforeTakeOver returns the name of the backup that keeps the newest state of an owner's epoch.
+func BeforeTakeOver(epoch int64) string { return fmt.Sprint("before-take-over-", epoch) }
+
+// BeforeRecovery returns the name of the backup that keeps the newest state before an incarnation.
+func BeforeRecovery(incarnation uint64) string {
+	return fmt.Sprintf("before-recovery-%08x", uint32(incarnation))
+}
+
+var keptStateName = regexp.MustCompile(`^before-(take-over-\d+|recovery-[0-9a-f]{8})$`)
+
+// LastDone returns the latest complete backup of those in a listing. Those of take-overs and
+// recoveries do not count, because they only keep what the bucket had, however old that is.
 func LastDone(all []Backup) (b Backup, ok bool) {
 	for _, b := range slices.Backward(all) {
-		if b.State == Done {
+		keepsState := !b.OneMoment && keptStateName.MatchString(b.Name)
+		if b.State == Done && !keepsState {
 			return b, true
 		}
 	}
