@@ -139,3 +139,27 @@ func TestAMirrorWithoutAnIDStopsAtOtherRecords(t *testing.T) {
 		})
 	}
 }
+
+func TestAMirrorDemandsASchemaIfItsSourceDoesAndTheSchemasAreCopied(t *testing.T) {
+	mirrored(t, "delete", func(l *linked, _ *source.Partition) {
+		guard := &config.Guards[1]
+		atSource := l.source.Topics["t"].Configs
+		demands := func(strategy string) bool {
+			l.Sleep(3 * linkLimits.TopicsEvery)
+			here := l.topic("t").Configs
+			return guard.On(here) && guard.StrategyOf(here) == strategy
+		}
+		atSource[guard.Validation] = "true"
+		l.source.Create(metadata.SchemasTopic, "compact", 0)
+		l.awaitStatus("[t] demand a schema at the source, but not here")
+		l.require(!demands(""), "the mirror demands the schemas of another registry")
+
+		l.source.Topics[metadata.SchemasTopic].Configs[config.RegistryMark] = "true"
+		atSource[guard.Strategy] = config.RecordNameStrategy
+		l.require(demands(config.RecordNameStrategy), "the mirror demands no schema")
+		delete(atSource, guard.Strategy)
+		l.require(demands(""), "the mirror keeps a strategy that the source has removed")
+		l.promote("t", false, 0)
+		l.awaitStatus("[t] demand a schema, and take no records until _schemas is promoted")
+	})
+}

@@ -34,15 +34,27 @@ func TestTheConfigsOfANewMirror(t *testing.T) {
 		{"both kinds", values{timestampDifference: "5", before: unbounded, after: "7"}, values{before: "5", after: "7"}, true, ""},
 		{"tiered", tiered, tiered, true, ""},
 		{"tiered without a bucket", tiered, nil, false, "[t] are tiered at the source"},
+		{"a guard without the schemas", values{guardConfigs[0]: "true"}, nil, true, "schema.validation of [t] is not copied"},
 		{"another config", values{"flush.ms": "1"}, nil, true, "flush.ms of [t] is not copied"},
 	} {
 		var o outcome
-		got := firstConfigs([]describedConfigs{describedWith(kmsg.ConfigSourceDynamicTopicConfig, c.atSource)}, c.bucket, &o)["t"]
+		got := firstConfigs([]describedConfigs{describedWith(kmsg.ConfigSourceDynamicTopicConfig, c.atSource)}, c.bucket, false, &o)["t"]
 		checkFindings(t, c.name, o, c.note)
 		want := values{before: unbounded, after: unbounded}
 		maps.Copy(want, c.want)
 		if !maps.Equal(got, want) {
 			t.Errorf("%s: %v, want %v", c.name, got, want)
+		}
+	}
+}
+
+func TestANewMirrorGetsOnlyTheGuardsThatAreSet(t *testing.T) {
+	for from, want := range map[kmsg.ConfigSource]bool{kmsg.ConfigSourceDynamicTopicConfig: true, kmsg.ConfigSourceDefaultConfig: false} {
+		var o outcome
+		got := firstConfigs([]describedConfigs{describedWith(from, values{guardConfigs[0]: "false"})}, false, true, &o)["t"]
+		checkFindings(t, from.String(), o, "")
+		if config.HasGuardConfigs(got) != want {
+			t.Errorf("%s: the mirror gets %v", from, got)
 		}
 	}
 }

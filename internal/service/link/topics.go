@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
 )
 
 // topicsAtOnce bounds the topics of one request.
@@ -63,7 +64,11 @@ func (c *source) newTopics(
 	if err != nil {
 		return nil, err
 	}
-	configs := firstConfigs(described, c.s.HasBucket, o)
+	withGuards, err := c.copiesGuards(ctx, link, md)
+	if err != nil {
+		return nil, err
+	}
+	configs := firstConfigs(described, c.s.HasBucket, withGuards, o)
 	var topics []controller.NewTopic
 	for _, name := range names {
 		if configs[name] == nil {
@@ -125,13 +130,15 @@ func selectTopics(s selection, o *outcome) []string {
 
 // updateTopics copies the configs and the numbers of partitions of some mirrors.
 func (d *driver) updateTopics(ctx context.Context, topics []*metadata.Topic, o *outcome) error {
-	described, err := d.source.topicConfigs(ctx, namesOf(topics), append([]string{timestampDifference}, followedConfigs...), o)
+	wanted := slices.Concat([]string{timestampDifference}, followedConfigs, guardConfigs)
+	described, err := d.source.topicConfigs(ctx, namesOf(topics), wanted, o)
 	if err != nil {
 		return err
 	}
 	configs := map[string]map[string]string{}
 	for _, r := range described {
 		configs[r.ResourceName] = mirroredConfigs(r, o)
+		maps.Copy(configs[r.ResourceName], guardsOf(r, o))
 	}
 	// Configs name their topics without ids. So the ids are read afterwards, which shows that the names
 	// still meant the mirrors' sources.
@@ -140,6 +147,7 @@ func (d *driver) updateTopics(ctx context.Context, topics []*metadata.Topic, o *
 		return err
 	}
 	var changes []controller.ConfigChange
+	var unguarded []string
 	for _, before := range d.withoutDoubtful(ctx, topics) {
 		from, err := md.topic(before.Name, before.Mirror)
 		if err != nil {
@@ -153,9 +161,20 @@ func (d *driver) updateTopics(ctx context.Context, topics []*metadata.Topic, o *
 			more := []controller.NewPartitions{{Name: t.Name, Count: int32(n), ForLink: true}}
 			o.problem("adding partitions to "+t.Name, d.Controller.CreatePartitions(ctx, more, false)[0].Err)
 		}
-		if change := configChange(t, configs[t.Name]); len(change.Ops) > 0 {
+		atSource, known := configs[t.Name]
+		change := configChange(t, atSource)
+		if known && followsGuards(d.Image(), d.name) {
+			change.Ops = append(change.Ops, guardOps(t.Configs, atSource)...)
+		} else if demandsSchema(atSource) && !demandsSchema(t.Configs) {
+			unguarded = append(unguarded, t.Name)
+		}
+		if len(change.Ops) > 0 {
 			changes = append(changes, change)
 		}
+	}
+	if unguarded != nil {
+		o.note("%v demand a schema at the source, but not here: that is copied once the link has a mirror of %s with %s=true, "+
+			"and all nodes are upgraded", shorten(unguarded), metadata.SchemasTopic, config.RegistryMark)
 	}
 	for chunk := range slices.Chunk(changes, topicsAtOnce) {
 		for _, r := range d.Controller.AlterConfigs(ctx, chunk, false) {
