@@ -163,3 +163,26 @@ func TestAMirrorDemandsASchemaIfItsSourceDoesAndTheSchemasAreCopied(t *testing.T
 		l.awaitStatus("[t] demand a schema, and take no records until _schemas is promoted")
 	})
 }
+
+// Such a group begins by its auto.offset.reset, which is latest by default, and so skips work.
+func TestGroupsThatLackAPositionAreNamed(t *testing.T) {
+	mirrored(t, "delete", func(l *linked, p *source.Partition) {
+		l.awaitValue("the position", 3, func() int64 { return l.committed("shop", "t", 0).Offset })
+		begin := func(consumers, workers string) {
+			p.Write(1) // The positions wait for this transaction.
+			l.source.Shares[workers] = true
+			l.source.Commit(consumers, "t", 0, 4)
+			l.source.Commit(workers, "t", 0, 4)
+			l.awaitStatus(fmt.Sprintf("the groups [%q %q] lack positions here", consumers, workers))
+		}
+		begin("a", "b")
+		p.Finish(1, true)
+		l.awaitStatus("Notes:[]")
+		l.restart()
+		begin("c", "d")
+		l.source.Down = true
+		l.restart()
+		l.promote("t", true, 0)
+		l.awaitStatus(`the groups ["c" "d"] lack positions here`)
+	})
+}

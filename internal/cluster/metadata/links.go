@@ -39,6 +39,9 @@ type Link struct {
 	// PassedOver has the topics that may lack results of work before the groups' copied positions, each
 	// with the reason.
 	PassedOver map[string]string `json:",omitempty"`
+	// Unplaced has the groups that have a position at the source in a partition where they have none
+	// here, each with one such topic.
+	Unplaced map[string]string `json:",omitempty"`
 }
 
 // Check validates the settings.

@@ -29,6 +29,8 @@ type Request struct {
 	Offsets map[string][]group.Copied `json:",omitempty"`
 	// Starts are the same for share groups, and group.CopyStarts.
 	Starts map[string][]group.CopiedStarts `json:",omitempty"`
+	// Places asks in which of them the groups have a position here.
+	Places []place `json:",omitempty"`
 	// Releases are for the leaders of partitions, by Raft group.
 	Releases map[uint64]release `json:",omitempty"`
 	// HighestSchema asks the leader of the schemas' mirror for the highest id in it.
@@ -51,6 +53,7 @@ type Response struct {
 	Kept            groupsByTopic `json:",omitempty"` // see uncopied
 	Queues          queueStarts   `json:",omitempty"`
 	HighestSchema   int32         `json:",omitempty"`
+	Filled          []place       `json:",omitempty"` // answers Request.Places
 }
 
 // report is what a leader says about a partition. It has only committed facts, so the report of a
@@ -91,6 +94,8 @@ func (s *Service) Handle(ctx context.Context, req Request) (Response, error) {
 		resp.Kept, err = commitPositions(ctx, s, req.Offsets, group.Copy)
 	case req.Starts != nil:
 		resp.Kept, err = commitPositions(ctx, s, req.Starts, group.CopyStarts)
+	case req.Places != nil:
+		resp.Filled = s.filledPlaces(ctx, req.Places)
 	case req.Releases != nil:
 		s.takeReleases(req.Releases)
 	case req.HighestSchema:
@@ -244,6 +249,7 @@ func joinResponses(all []Response) Response {
 		joined.Problems = append(joined.Problems, resp.Problems...)
 		joined.Notes = append(joined.Notes, resp.Notes...)
 		joined.Obstacles = append(joined.Obstacles, resp.Obstacles...)
+		joined.Filled = append(joined.Filled, resp.Filled...)
 		for id, r := range resp.Reports {
 			if r.Term > joined.Reports[id].Term {
 				joined.Reports[id] = r

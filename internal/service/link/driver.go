@@ -33,6 +33,9 @@ type positions struct {
 	// waiting is the reading that is installed next, or nil. awaited are the topics that it waits for.
 	waiting *reading
 	awaited []string
+	// newest is the last reading. filled has those of its places in which the groups have a position here.
+	newest *reading
+	filled map[place]bool
 	// readAt is when the source last gave a reading.
 	readAt time.Time
 	// excused, kept and installErr are the outcome of the last installation.
@@ -82,8 +85,11 @@ func (d *driver) step(ctx context.Context) {
 	}
 	if changed || !d.Clock.Now().Before(d.offsetsAt) {
 		d.findings.set(dutyOffsets, d.offsetsPass(ctx))
-	} else {
+	} else if d.waiting != nil {
 		d.installIfReady(ctx)
+		if d.waiting == nil {
+			_ = d.nameUnplaced(ctx) // The next pass tries again, and reports the error.
+		}
 	}
 	d.findings.set(dutyDraining, d.drain(ctx))
 }

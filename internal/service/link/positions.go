@@ -29,6 +29,7 @@ func (d *driver) followPositions(ctx context.Context) error {
 	}
 	passed := min(d.Clock.Now().Sub(d.readAt), d.OffsetsEvery+d.Timeout)
 	d.readAt = d.Clock.Now()
+	d.newest = fresh
 	d.startsHeld += passed
 	d.excused.update(fresh.ends)
 	if d.waiting != nil && !d.waiting.void(d.Image()) {
@@ -38,15 +39,12 @@ func (d *driver) followPositions(ctx context.Context) error {
 		d.waiting = fresh
 	}
 	d.installIfReady(ctx)
-	return cmp.Or(fresh.incomplete, d.installErr)
+	return cmp.Or(fresh.incomplete, d.installErr, d.nameUnplaced(ctx))
 }
 
 // installIfReady installs the waiting reading, unless it must go on waiting. It does not ask the source.
 func (d *driver) installIfReady(ctx context.Context) {
 	r := d.waiting
-	if r == nil {
-		return
-	}
 	here := d.surveyQueues(ctx, topicsOf(d.Image(), d.name, metadata.Copying, metadata.Draining))
 	img := d.Image()
 	if r.void(img) {
@@ -120,7 +118,7 @@ func (d *driver) storePassedOver(ctx context.Context, topics map[string]string) 
 	img := d.Image()
 	next := *d.link()
 	for name, why := range next.PassedOver {
-		if t := img.Topics.At(name); belongsTo(t, d.name) && t.Mirror.Forced {
+		if wasForced(img.Topics.At(name), d.name) {
 			topics[name] = why
 		}
 	}
@@ -132,12 +130,19 @@ func (d *driver) storePassedOver(ctx context.Context, topics map[string]string) 
 	return controller.ChangeLink(ctx, d.Controller, controller.LinkChange{Name: d.name, Link: &next})
 }
 
+// wasForced reports whether a link has promoted a topic by force. t may be nil.
+func wasForced(t *metadata.Topic, link string) bool { return belongsTo(t, link) && t.Mirror.Forced }
+
+// wasDrained reports whether a topic has got all records and positions for its promotion. t may be nil.
+func wasDrained(t *metadata.Topic) bool {
+	return t != nil && t.Mirror != nil && !t.Mirror.Follows() && !t.Mirror.Forced
+}
+
 // passedOverNotes names every topic that may lack the results of work which groups count as done.
 func passedOverNotes(img *metadata.Image, l *metadata.Link) []string {
 	byReason := map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(l.PassedOver)) {
-		t := img.Topics.At(name)
-		if drained := t != nil && t.Mirror != nil && !t.Mirror.Follows() && !t.Mirror.Forced; !drained {
+		if !wasDrained(img.Topics.At(name)) {
 			byReason[l.PassedOver[name]] = append(byReason[l.PassedOver[name]], name)
 		}
 	}
