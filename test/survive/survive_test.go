@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/test/harness"
 )
 
 func TestABackupAndItsRestore(t *testing.T) {
@@ -63,22 +64,47 @@ func TestARecovery(t *testing.T) {
 	c := startCluster(t, newBucket(t))
 	app := newApplication(c)
 	app.start(c)
-	survivor, lost := c.Nodes[0], c.Nodes[1:]
-	lost[1].Kill() // From now on the survivor has all that is acknowledged.
+	c.Nodes[2].Kill() // From now on the survivor has all that is acknowledged.
 	app.awaitWork(c)
 	app.awaitWork(c)
 	c.crash()
 	app.stop()
 
+	c.recoverFrom(c.Nodes[0])
+	app.check(c, promise{keeps: time.Now(), whole: true, users: true})
+}
+
+// The survivor has missed the later work, so only the bucket has that. The application dies before the
+// backup, because a recovery is not one moment, and the checks allow no skipped work.
+func TestARecoveryFromTheBucket(t *testing.T) {
+	c := startCluster(t, newBucket(t))
+	app := newApplication(c)
+	app.start(c)
+	c.run("backup create monday --wait")
+	survivor := c.Nodes[2]
+	survivor.Kill()
+	app.awaitWork(c)
+	app.awaitWork(c)
+	app.stop()
+	c.run("backup create tuesday --wait")
+	c.crash()
+
+	c.recoverFrom(survivor)
+	app.check(c, promise{keeps: time.Now(), whole: true, users: true})
+}
+
+// recoverFrom brings a crashed cluster back with the disk of one node.
+func (c *cluster) recoverFrom(survivor *harness.Node) {
 	c.run("recover --execute", survivor.Dir)
 	c.must(survivor.Start())
 	c.must(survivor.AwaitReady(c.bounded()))
-	for _, n := range lost {
-		c.must(os.RemoveAll(n.Dir))
-		c.must(n.Start())
+	for _, n := range c.Nodes {
+		if n != survivor {
+			c.must(os.RemoveAll(n.Dir))
+			c.must(n.Start())
+		}
 	}
 	c.run("cluster restart-ready --wait")
-	app.check(c, promise{keeps: time.Now(), whole: true, users: true})
 }
 
 func (c *cluster) crash() {
