@@ -41,12 +41,21 @@ func (s tiered) stopThird() {
 
 // recoverThird loses the first two nodes, and begins the recovery from the third.
 func (s tiered) recoverThird() {
+	s.recoverThirdAfter(0)
+	s.must(s.Run(10 * time.Second))
+}
+
+func (s tiered) recoverThirdAfter(outage time.Duration) {
 	s.Kill(1)
 	s.Kill(2)
+	if outage > 0 {
+		s.w.After(outage, func() {}) // Time passes only from event to event.
+		s.must(s.Run(outage))
+	}
 	s.w.lostMajority = true
 	s.w.Rules.Forgets = true
 	s.w.Members = s.w.Nodes[2:]
-	s.must(cmp.Or(s.w.Nodes[2].Recover(nil), s.Start(3), s.Run(10*time.Second)))
+	s.must(cmp.Or(s.w.Nodes[2].Recover(nil), s.Start(3)))
 }
 
 // continuesAt checks that t has all records below an offset, and takes the next one there.
@@ -293,4 +302,23 @@ func TestAManifestStaysForAWhileBeforeItsBackupIsListed(t *testing.T) {
 		}
 	}
 	s.empties(objformat.Backups)
+}
+
+// Offsets are kept for 10 seconds here, and the backup is older than that.
+func TestRecoveredOffsetsExpireCountingFromTheRecovery(t *testing.T) {
+	s := newTiered(t, 3, []int32{1, 2, 3})
+	s.write(5)
+	s.ask(&kmsg.FindCoordinatorRequest{CoordinatorKey: "idle"}, 2)
+	s.stopThird()
+	_, err := s.Keep("idle", "t", 3)
+	s.must(err)
+	s.backUp("b")
+	s.recoverThirdAfter(time.Minute)
+	fetch := &kmsg.OffsetFetchRequest{Group: "idle", Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{0}}}}
+	for _, want := range []int64{3, -1} {
+		s.must(s.Run(9 * time.Second))
+		if got := s.ask(fetch, 1).(*kmsg.OffsetFetchResponse).Topics[0].Partitions[0]; got.Offset != want {
+			t.Errorf("the group has %+v, want offset %d", got, want)
+		}
+	}
 }

@@ -232,7 +232,7 @@ func recoveryProto(r metadata.Recovery) *controllerpb.Recovery {
 		return nil
 	}
 	out := &controllerpb.Recovery{
-		Number: r.Number, Stage: int32(r.Stage), Term: r.Term, End: r.End, Torn: r.Torn, WithoutBucket: r.WithoutBucket,
+		Number: r.Number, Stage: int32(r.Stage), Term: r.Term, End: r.End, AtMs: r.At, Torn: r.Torn, WithoutBucket: r.WithoutBucket,
 	}
 	if r.Import != nil {
 		out.Import = &controllerpb.Recovery_Import{List: r.Import.List, Tiered: r.Import.Tiered}
@@ -249,7 +249,7 @@ func recoveryFromProto(r *controllerpb.Recovery) metadata.Recovery {
 		return metadata.Recovery{}
 	}
 	out := metadata.Recovery{
-		Number: r.Number, Stage: metadata.Stage(r.Stage), Term: r.Term, End: r.End, Torn: r.Torn, WithoutBucket: r.WithoutBucket,
+		Number: r.Number, Stage: metadata.Stage(r.Stage), Term: r.Term, End: r.End, At: r.AtMs, Torn: r.Torn, WithoutBucket: r.WithoutBucket,
 	}
 	if r.Import != nil {
 		out.Import = &metadata.Import{List: r.Import.List, Tiered: r.Import.Tiered}

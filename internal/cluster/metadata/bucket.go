@@ -36,8 +36,6 @@ type Origin struct {
 	// Lists has a name for each partition. The name is
 	// empty for a partition of which the bucket has nothing.
 	Lists []string
-	// At is when the topic was restored together with its groups, in ms since 1970, or 0.
-	At int64
 }
 
 // Has reports whether a partition has a list. o may be nil.

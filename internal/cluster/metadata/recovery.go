@@ -32,6 +32,8 @@ type Recovery struct {
 	Term uint64
 	// End is the offset at which the surviving log ended, once the partition has Recovered.
 	End int64
+	// At is when it has Recovered, in ms since 1970. Release 0.4.0 leaves it 0.
+	At int64
 	// Torn counts the open transactions that were aborted for lack of a decision.
 	Torn int32
 

@@ -621,16 +621,6 @@ func (s *shard) writeTopicIDs(g *group) {
 	})
 }
 
-// restoredAt returns metadata.Origin.At of a topic, or 0.
-func (c *Config) restoredAt(topic string) int64 {
-	if c.Image != nil {
-		if t := c.Image().Topics.At(topic); t != nil && t.Origin != nil {
-			return t.Origin.At
-		}
-	}
-	return 0
-}
-
 // expire deletes offsets that no member has needed for the retention time (KIP-211), and groups
 // without members and offsets. Offsets and groups do not expire while an open transaction may still
 // commit an offset for them.
@@ -641,6 +631,7 @@ func (s *shard) expire() {
 	s.dropUnknownTopics()
 	now, retention := s.coordinator.WallTime(), s.coordinator.cfg.Settings.OffsetsRetention.Milliseconds()
 	trusted := s.coordinator.cfg.TrustsClock == nil || s.coordinator.cfg.TrustsClock()
+	cameBack := s.cameBackAt(now)
 	for _, g := range s.sorted() {
 		if g.deleting {
 			continue
@@ -665,8 +656,8 @@ func (s *shard) expire() {
 			if o.expires >= 0 {
 				until = o.expires
 			}
-			if at := s.coordinator.cfg.restoredAt(tp.Topic); at > o.committed { // Its members could not come before.
-				until = max(until, at+retention)
+			if cameBack > o.committed { // Its later commits may be lost.
+				until = max(until, cameBack+retention)
 			}
 			if trusted && unused && now >= until {
 				gone = append(gone, tp)

@@ -134,3 +134,21 @@ func (sg *shareGroup) recreate(in map[record.TopicPartition]int64, done func(err
 func (c *Config) recovering(topic string, index int32) bool {
 	return c.Image != nil && c.Image().Recovering(topic, index)
 }
+
+// cameBackAt returns when the shard's partition was last restored or recovered, in ms since 1970, or 0.
+// While that is under way, it returns now.
+func (s *shard) cameBackAt(now int64) int64 {
+	if s.coordinator.cfg.Image == nil {
+		return 0
+	}
+	t := s.coordinator.cfg.Image().Topics.At(Topic)
+	if t == nil || int(s.Partition()) >= len(t.Partitions) {
+		return 0
+	}
+	r := t.Partitions[s.Partition()].Recovery
+	// A restored topic is created before its partitions are marked as Restoring.
+	if r.Unsettled() || r.Number == 0 && t.Origin != nil {
+		return now
+	}
+	return r.At
+}

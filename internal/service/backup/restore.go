@@ -137,7 +137,6 @@ func (r *clusterRestore) createTopics(ctx context.Context) error {
 	for _, t := range r.from.Topics {
 		topic := restoredTopic(t, r.foreign, len(r.Tier.Image().Nodes))
 		topic.KeepID = true // Groups know their topics by id.
-		topic.Origin.At = r.clock.Now().UnixMilli()
 		topics = append(topics, topic)
 	}
 	for some := range slices.Chunk(topics, topicsPerCommand) {

@@ -143,6 +143,7 @@ func countTorn(refs []metadata.PartitionRef, torn []txn.Open) []controller.Recov
 // finish commits the last steps of recoveries. The ids of schemas continue far above the surviving ones.
 func (r *round) finish(ctx context.Context, steps []controller.RecoveryStep) error {
 	for i, step := range steps {
+		steps[i].To.At = r.cfg.Clock.Now().UnixMilli()
 		ref := r.img.Groups.At(step.Group)
 		if !ref.Topic.OfRegistry() {
 			continue

@@ -694,7 +694,6 @@ type Origin struct {
 	Foreign       bool                   `protobuf:"varint,2,opt,name=foreign,proto3" json:"foreign,omitempty"`
 	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	Lists         []string               `protobuf:"bytes,4,rep,name=lists,proto3" json:"lists,omitempty"`
-	AtMs          int64                  `protobuf:"varint,5,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -755,13 +754,6 @@ func (x *Origin) GetLists() []string {
 		return x.Lists
 	}
 	return nil
-}
-
-func (x *Origin) GetAtMs() int64 {
-	if x != nil {
-		return x.AtMs
-	}
-	return 0
 }
 
 // UseBucket notes the cluster's claim to a bucket. With an image it also ends a restore.
@@ -1489,6 +1481,7 @@ type Recovery struct {
 	Torn          int32                  `protobuf:"varint,5,opt,name=torn,proto3" json:"torn,omitempty"`
 	Import        *Recovery_Import       `protobuf:"bytes,6,opt,name=import,proto3" json:"import,omitempty"`
 	WithoutBucket bool                   `protobuf:"varint,7,opt,name=without_bucket,json=withoutBucket,proto3" json:"without_bucket,omitempty"`
+	AtMs          int64                  `protobuf:"varint,8,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1570,6 +1563,13 @@ func (x *Recovery) GetWithoutBucket() bool {
 		return x.WithoutBucket
 	}
 	return false
+}
+
+func (x *Recovery) GetAtMs() int64 {
+	if x != nil {
+		return x.AtMs
+	}
+	return 0
 }
 
 type AllocateProducerIDs struct {
@@ -5283,13 +5283,12 @@ const file_controller_proto_rawDesc = "" +
 	"\x06origin\x187 \x01(\v2\x1d.chronik.controller.v1.OriginR\x06origin\x12\x16\n" +
 	"\x06mirror\x18F \x01(\fR\x06mirror\"!\n" +
 	"\tPlacement\x12\x14\n" +
-	"\x05nodes\x18\x01 \x03(\x05R\x05nodes\"w\n" +
+	"\x05nodes\x18\x01 \x03(\x05R\x05nodes\"b\n" +
 	"\x06Origin\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\fR\x05topic\x12\x18\n" +
 	"\aforeign\x18\x02 \x01(\bR\aforeign\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x14\n" +
-	"\x05lists\x18\x04 \x03(\tR\x05lists\x12\x13\n" +
-	"\x05at_ms\x18\x05 \x01(\x03R\x04atMs\"!\n" +
+	"\x05lists\x18\x04 \x03(\tR\x05lists\"!\n" +
 	"\tUseBucket\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\fR\x05image\" \n" +
 	"\fDeleteTopics\x12\x10\n" +
@@ -5352,7 +5351,7 @@ const file_controller_proto_rawDesc = "" +
 	"\x02to\x18\x02 \x01(\v2\x1f.chronik.controller.v1.RecoveryR\x02to\x12\x1a\n" +
 	"\breplicas\x18\x03 \x03(\x04R\breplicas\x12\x12\n" +
 	"\x04node\x18\x04 \x01(\x05R\x04node\x12!\n" +
-	"\fschema_floor\x18\x05 \x01(\x05R\vschemaFloor\"\xab\x03\n" +
+	"\fschema_floor\x18\x05 \x01(\x05R\vschemaFloor\"\xc0\x03\n" +
 	"\bRecovery\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
 	"\x05stage\x18\x02 \x01(\x05R\x05stage\x12\x12\n" +
@@ -5360,7 +5359,8 @@ const file_controller_proto_rawDesc = "" +
 	"\x03end\x18\x04 \x01(\x03R\x03end\x12\x12\n" +
 	"\x04torn\x18\x05 \x01(\x05R\x04torn\x12>\n" +
 	"\x06import\x18\x06 \x01(\v2&.chronik.controller.v1.Recovery.ImportR\x06import\x12%\n" +
-	"\x0ewithout_bucket\x18\a \x01(\bR\rwithoutBucket\x1a|\n" +
+	"\x0ewithout_bucket\x18\a \x01(\bR\rwithoutBucket\x12\x13\n" +
+	"\x05at_ms\x18\b \x01(\x03R\x04atMs\x1a|\n" +
 	"\x06Import\x12\x12\n" +
 	"\x04list\x18\x01 \x01(\tR\x04list\x12\x16\n" +
 	"\x06tiered\x18\x02 \x01(\bR\x06tiered\x12F\n" +
