@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/sim/source"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
@@ -110,6 +111,8 @@ func TestOnlyAForcedPromotionRaisesTheIDsOfSchemas(t *testing.T) {
 			l.promote("t", true, 0)
 			got := l.w.LatestImage().SchemaFloor
 			l.require(got == want, "the floor is %d, and not %d", got, want)
+			keptOut := l.w.LatestImage().MinVersion >= transport.StandbyVersion
+			l.require(keptOut == force, "nodes that would ignore the floor are kept out: %v", keptOut)
 		})
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
@@ -45,6 +46,10 @@ func (r *runningLink) raiseSchemaFloor(ctx context.Context, change *controller.L
 	img := r.Image()
 	if !r.copiesSchemas() || !losesSchemas(img, change) {
 		return nil
+	}
+	// An older node would ignore the floor. But a failover must not wait for the end of an upgrade.
+	if err := r.Controller.RequireVersion(ctx, transport.StandbyVersion); err != nil && !errors.Is(err, controller.ErrOlderNode) {
+		return err
 	}
 	highest := img.SchemaFloor
 	if t := img.Topics.At(metadata.SchemasTopic); t != nil {
