@@ -24,7 +24,7 @@ import (
 // NoSession is the session epoch of the requests on request.HTTPListener. Such a request takes records
 // from the partitions that it names, in their order, and the end of its connection releases nothing.
 // Its acks are strict (partition.ShareMember).
-const NoSession = -2
+const NoSession = math.MinInt32
 
 // shareRequest is a ShareFetch or a ShareAcknowledge in progress.
 //
