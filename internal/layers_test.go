@@ -141,12 +141,13 @@ var folders = []folder{
 		".":       {"checks", "clients", "engine", "faults", "source"},
 	}},
 	{"ui", map[string][]string{
-		"search":   nil,
-		"profile":  nil,
-		"client":   nil,
-		"importer": {"client"},
-		"console":  {"client", "search"},
-		"cli":      {"client", "console", "importer", "profile", "search"},
+		"search":      nil,
+		"profile":     nil,
+		"client":      nil,
+		"importer":    {"client"},
+		"clusterfile": {"client"},
+		"console":     {"client", "search"},
+		"cli":         {"client", "clusterfile", "console", "importer", "profile", "search"},
 	}},
 }
 

@@ -54,6 +54,10 @@ const (
 	// UncleanPlan or UncleanExecute, and an UncleanAnswer in the answer.
 	UncleanTag uint32 = 0x63_6875
 
+	// PasswordTag has a PasswordQuery in DescribeUserSCRAMCredentials for one user, and a list of
+	// PasswordStatus in the answer.
+	PasswordTag uint32 = 0x63_6876
+
 	// ClaimsTag is empty in DescribeQuorum, and has a list of Claim in the answer.
 	ClaimsTag uint32 = 0x63_6877
 

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"crypto/subtle"
 	"maps"
 	"slices"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
@@ -16,7 +18,7 @@ import (
 // DescribeUserScramCredentials (key 50), 0. KIP-554.
 //
 // The answer says by which mechanisms users can log in, and nothing of their passwords. Without
-// names it has all users.
+// names it has all users. Chronik's own tools also compare a password with it (adminapi.PasswordTag).
 
 func init() {
 	serve(api{
@@ -65,5 +67,27 @@ func handleDescribeUserSCRAMCredentials(b *Broker, ctx context.Context, rc *requ
 		}
 		resp.Results = append(resp.Results, out)
 	}
+	b.comparePassword(ctx, rc, req, &resp.UnknownTags)
 	return resp, nil
+}
+
+// comparePassword answers a PasswordQuery. Such queries could serve to guess a password, so they are
+// answered only for clients that may replace it.
+func (b *Broker) comparePassword(ctx context.Context, rc *request.Context, req *kmsg.DescribeUserSCRAMCredentialsRequest, answer *kmsg.Tags) {
+	query, err := adminapi.Get[adminapi.PasswordQuery](&req.UnknownTags, adminapi.PasswordTag)
+	if err != nil || len(req.Users) != 1 {
+		return
+	}
+	name := req.Users[0].Name
+	if b.mayChangeUsers(ctx, rc)(name) != nil {
+		return
+	}
+	users := b.env.Cluster.Image().Users
+	var all []adminapi.PasswordStatus
+	for _, m := range users.Mechanisms(name) {
+		c := users.Credential(name, m)
+		matches := subtle.ConstantTimeCompare(c.StoredKey, query.StoredKeys[int8(m)]) == 1
+		all = append(all, adminapi.PasswordStatus{Mechanism: int8(m), Salt: c.Salt, Iterations: c.Iterations, Matches: matches})
+	}
+	adminapi.Put(answer, adminapi.PasswordTag, all)
 }

@@ -86,7 +86,7 @@ func reach(t *testing.T, brokers string) {
 func chronik(t *testing.T, input string, args ...string) (code int, out, errs string) {
 	t.Helper()
 	var o, e bytes.Buffer
-	if slices.Contains([]string{"topic", "group", "produce", "consume", "reassign", "cluster", "user", "acl", "config", "quota", "txn"}, args[0]) {
+	if slices.Contains([]string{"topic", "group", "produce", "consume", "reassign", "cluster", "user", "acl", "config", "quota", "txn", "apply", "export"}, args[0]) {
 		flags := []string{args[0], "--timeout", bound.String()} // the usual 15 s are not enough for a busy machine
 		if brokers, ok := found.Load(t); ok {
 			flags = append(flags, "--brokers", brokers.(string))

@@ -50,7 +50,7 @@ func Commands() []*cobra.Command {
 	for _, c := range all {
 		completing(c)
 	}
-	return append(all, profileCommand())
+	return append(all, applyCommand(), exportCommand(), profileCommand())
 }
 
 // options are the flags that every command has.

@@ -39,6 +39,24 @@ type ACL struct {
 
 // ACLs lists the ACLs, all or those that name a user.
 func (s *Cluster) ACLs(ctx context.Context, of string) ([]ACL, error) {
+	acls, err := s.StoredACLs(ctx, of)
+	if err != nil {
+		return nil, err
+	}
+	rows := []ACL{}
+	for _, a := range acls {
+		res := a.Resource
+		shown := strings.ReplaceAll(res.String(), " ", ":")
+		if res.Type == auth.Cluster {
+			shown = "Cluster"
+		}
+		rows = append(rows, ACL{a.Permission.String(), string(a.Principal), a.Host, a.Operation.String(), res.Type.String(), res.Name, res.Pattern.String(), shown})
+	}
+	return rows, nil
+}
+
+// StoredACLs is ACLs in the form that CreateACLs takes.
+func (s *Cluster) StoredACLs(ctx context.Context, of string) (acls []auth.ACL, err error) {
 	req := kmsg.NewPtrDescribeACLsRequest()
 	req.ResourceType, req.ResourcePatternType, req.Operation, req.PermissionType = 1, 1, 1, 1
 	if of != "" {
@@ -52,19 +70,39 @@ func (s *Cluster) ACLs(ctx context.Context, of string) ([]ACL, error) {
 	if err != nil {
 		return nil, err
 	}
-	rows := []ACL{}
 	for _, r := range resp.Resources {
 		res := auth.Resource{Type: auth.ResourceType(r.ResourceType), Name: r.ResourceName, Pattern: auth.Pattern(r.ResourcePatternType)}
-		shown := strings.ReplaceAll(res.String(), " ", ":")
-		if res.Type == auth.Cluster {
-			shown = "Cluster"
-		}
 		for _, a := range r.ACLs {
-			rows = append(rows, ACL{auth.Permission(a.PermissionType).String(), a.Principal, a.Host, auth.Operation(a.Operation).String(), res.Type.String(), res.Name, res.Pattern.String(), shown})
+			acls = append(acls, auth.ACL{Resource: res, Principal: auth.Principal(a.Principal), Host: a.Host,
+				Operation: auth.Operation(a.Operation), Permission: auth.Permission(a.PermissionType)})
 		}
 	}
-	return rows, nil
+	return acls, nil
 }
+
+// DeleteACLs removes exactly these ACLs.
+func (s *Cluster) DeleteACLs(ctx context.Context, acls []auth.ACL) error {
+	req := kmsg.NewPtrDeleteACLsRequest()
+	for _, a := range acls {
+		req.Filters = append(req.Filters, kmsg.DeleteACLsRequestFilter{
+			ResourceType: kmsg.ACLResourceType(a.Resource.Type), ResourceName: &a.Resource.Name,
+			ResourcePatternType: kmsg.ACLResourcePatternType(a.Resource.Pattern), Principal: new(string(a.Principal)), Host: &a.Host,
+			Operation: kmsg.ACLOperation(a.Operation), PermissionType: kmsg.ACLPermissionType(a.Permission),
+		})
+	}
+	resp, err := req.RequestWith(ctx, s.Client)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for _, r := range resp.Results {
+		errs = append(errs, ACLError(Answer(r.ErrorCode, r.ErrorMessage), r.ErrorCode))
+	}
+	return errors.Join(errs...)
+}
+
+// ErrACLsOff refuses a request about ACLs while they are off.
+var ErrACLsOff = errors.New("ACLs are off: `chronik acl mode trial` lets you write them, and logs the requests that they would refuse")
 
 // errACLsOff is the code of the answer while ACLs are off.
 const errACLsOff = 54
@@ -72,7 +110,7 @@ const errACLsOff = 54
 // ACLError adds the remedy if the error says that ACLs are off.
 func ACLError(err error, code int16) error {
 	if code == errACLsOff {
-		return errors.New("ACLs are off: `chronik acl mode trial` lets you write them, and logs the requests that they would refuse")
+		return ErrACLsOff
 	}
 	return err
 }
@@ -194,12 +232,16 @@ func salted(user, password string, m auth.Mechanism) (kmsg.AlterUserSCRAMCredent
 	u.Name, u.Mechanism, u.Iterations, u.Salt = user, int8(m), userIterations, make([]byte, auth.SaltBytes)
 	rand.Read(u.Salt) // never fails
 	var err error
-	if m == auth.SCRAM512 {
-		u.SaltedPassword, err = pbkdf2.Key(sha512.New, password, u.Salt, userIterations, sha512.Size)
-	} else {
-		u.SaltedPassword, err = pbkdf2.Key(sha256.New, password, u.Salt, userIterations, sha256.Size)
-	}
+	u.SaltedPassword, err = saltPassword(m, password, u.Salt, userIterations)
 	return u, err
+}
+
+// saltPassword returns the SaltedPassword of RFC 5802.
+func saltPassword(m auth.Mechanism, password string, salt []byte, iterations int) ([]byte, error) {
+	if m == auth.SCRAM512 {
+		return pbkdf2.Key(sha512.New, password, salt, iterations, sha512.Size)
+	}
+	return pbkdf2.Key(sha256.New, password, salt, iterations, sha256.Size)
 }
 
 func (s *Cluster) alterUsers(ctx context.Context, req *kmsg.AlterUserSCRAMCredentialsRequest) error {

@@ -118,8 +118,18 @@ func (s *Cluster) Quotas(ctx context.Context, who Entity) ([]Quota, error) {
 	return rows, nil
 }
 
-// ParseQuota reads a value of a kind as people type it.
+// ParseQuota is QuotaKind.Parse with a note about an ambiguous unit.
 func (s *Cluster) ParseQuota(k QuotaKind, text string) (float64, error) {
+	if k.bytes() {
+		s.Note(config.SayBytes(sizeOfRate(text)))
+	}
+	return k.Parse(text)
+}
+
+func sizeOfRate(text string) string { return strings.TrimSuffix(strings.TrimSpace(text), "/s") }
+
+// Parse reads a value as people type it.
+func (k QuotaKind) Parse(text string) (float64, error) {
 	if !k.bytes() {
 		v, err := strconv.ParseFloat(strings.TrimSuffix(text, "%"), 64)
 		if err != nil {
@@ -127,15 +137,18 @@ func (s *Cluster) ParseQuota(k QuotaKind, text string) (float64, error) {
 		}
 		return v, err
 	}
-	text = strings.TrimSuffix(strings.TrimSpace(text), "/s")
-	s.Note(config.SayBytes(text))
-	n, err := config.ParseBytes(text)
+	n, err := config.ParseBytes(sizeOfRate(text))
 	return float64(n), err
 }
 
 // SetQuotas changes quotas of an entity by Kafka's names of their kinds. A nil value removes one.
 // All are changed or none.
 func (s *Cluster) SetQuotas(ctx context.Context, who Entity, values map[string]*float64) error {
+	return s.SetOrCheckQuotas(ctx, who, values, false)
+}
+
+// SetOrCheckQuotas is SetQuotas, or with dry only asks whether the change would be accepted.
+func (s *Cluster) SetOrCheckQuotas(ctx context.Context, who Entity, values map[string]*float64, dry bool) error {
 	entry := kmsg.AlterClientQuotasRequestEntry{}
 	for _, kind := range slices.Sorted(maps.Keys(who)) {
 		entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: kind, Name: who[kind]})
@@ -148,6 +161,7 @@ func (s *Cluster) SetQuotas(ctx context.Context, who Entity, values map[string]*
 		entry.Ops = append(entry.Ops, op)
 	}
 	req := kmsg.NewPtrAlterClientQuotasRequest()
+	req.ValidateOnly = dry
 	req.Entries = append(req.Entries, entry)
 	resp, err := req.RequestWith(ctx, s.Client)
 	if err != nil {

@@ -1,0 +1,16 @@
+package adminapi
+
+// PasswordQuery asks whether a user has a password. An empty one only asks for the salts.
+type PasswordQuery struct {
+	// StoredKeys has the password's StoredKey (RFC 5802) by Kafka's number of the mechanism. Such a
+	// key gives no login.
+	StoredKeys map[int8][]byte `json:"stored_keys,omitempty"`
+}
+
+// PasswordStatus describes one credential of a user. Every SCRAM login shows its salt too.
+type PasswordStatus struct {
+	Mechanism  int8   `json:"mechanism"`
+	Salt       []byte `json:"salt"`
+	Iterations int    `json:"iterations"`
+	Matches    bool   `json:"matches"`
+}

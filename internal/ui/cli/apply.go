@@ -1,0 +1,167 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/ui/clusterfile"
+)
+
+// applying has the flags of chronik apply.
+type applying struct {
+	files                 []string
+	execute, check, prune bool
+	loseData, moveKeys    bool
+}
+
+func applyCommand() *cobra.Command {
+	o := &options{}
+	var a applying
+	cmd := connected(&cobra.Command{Use: "apply -f FILE", Short: "Make topics, configs, users, ACLs and quotas match a file", Args: cobra.NoArgs,
+		Long: "Show how topics, configs, users, ACLs and quotas differ from a YAML file, and change them with --execute. " +
+			"It never deletes a topic. chronik export writes such a file.",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			file, err := a.parse(cmd.InOrStdin())
+			if err != nil {
+				return unchanged(err)
+			}
+			s, ctx, done, err := o.open(cmd, true)
+			if err != nil {
+				return err
+			}
+			defer done()
+			return a.run(ctx, s, file)
+		}}, o)
+	f := cmd.Flags()
+	f.StringArrayVarP(&a.files, "file", "f", nil, "the file, or - for standard input; may be repeated")
+	f.BoolVar(&a.execute, "execute", false, "make the changes")
+	f.BoolVar(&a.check, "check", false, "fail if there is a difference")
+	f.BoolVar(&a.prune, "prune", false, "also remove the configs, users, ACLs and quotas that the file's sections lack")
+	f.BoolVar(&a.loseData, string(clusterfile.LosesData), false, "allow changes that delete records, such as a shorter retention")
+	f.BoolVar(&a.moveKeys, string(clusterfile.MovesKeys), false, "allow more partitions, after which keys map to other partitions")
+	cmd.MarkFlagsMutuallyExclusive("execute", "check")
+	_ = cmd.MarkFlagRequired("file") // The flag exists.
+	return cmd
+}
+
+func unchanged(err error) error { return fmt.Errorf("nothing was changed:\n%w", err) }
+
+func (a *applying) parse(stdin io.Reader) (*clusterfile.File, error) {
+	var sources []clusterfile.Source
+	for _, path := range a.files {
+		text, err := readInput(path, stdin)
+		if err != nil {
+			return nil, err
+		}
+		if path == "-" {
+			path = "stdin"
+		}
+		sources = append(sources, clusterfile.Source{Path: path, Text: text})
+	}
+	fromFile := func(path string) (string, error) { return readPassword(path, nil) }
+	return clusterfile.Parse(sources, clusterfile.Secrets{Getenv: os.Getenv, ReadFile: fromFile})
+}
+
+func (a *applying) allowed() (risks []clusterfile.Risk) {
+	if a.loseData {
+		risks = append(risks, clusterfile.LosesData)
+	}
+	if a.moveKeys {
+		risks = append(risks, clusterfile.MovesKeys)
+	}
+	return risks
+}
+
+func (a *applying) run(ctx context.Context, s *session, file *clusterfile.File) error {
+	cluster := &clusterfile.Cluster{Cluster: s.Cluster, User: s.user, PlanReplicas: s.planReplicas}
+	state, err := cluster.Read(ctx, file)
+	if err != nil {
+		return unchanged(err)
+	}
+	plan, err := clusterfile.Diff(file, state, a.prune)
+	if err := errors.Join(err, plan.Validate(ctx, cluster, a.execute)); err != nil {
+		return unchanged(err)
+	}
+	if err := s.showPlan(plan); err != nil {
+		return err
+	}
+	count := len(plan.Changes())
+	switch {
+	case count == 0:
+		fmt.Fprintln(s.errs, "the cluster matches the file")
+		return nil
+	case a.check:
+		return errors.New("the cluster differs from the file")
+	case !a.execute:
+		fmt.Fprintln(s.errs, "nothing was changed: --execute makes these changes")
+		return nil
+	}
+	if err := plan.Refuse(a.allowed()...); err != nil {
+		return unchanged(err)
+	}
+	if made, err := plan.Execute(ctx, cluster); err != nil {
+		return fmt.Errorf("stopped after %d of %d changes, and the next run goes on from there:\n%w", made, count, err)
+	}
+	fmt.Fprintln(s.errs, "all changes were made")
+	return nil
+}
+
+func (s *session) showPlan(plan *clusterfile.Plan) error {
+	for _, text := range plan.Notes {
+		s.note(text)
+	}
+	changes := plan.Changes()
+	return s.print(changes, func() {
+		for _, c := range changes {
+			fmt.Fprintln(s.out, c)
+		}
+	})
+}
+
+// planReplicas returns the moves of chronik reassign plan TOPIC -r REPLICAS.
+func (s *session) planReplicas(ctx context.Context, topic string, replicas int) (moves kadm.AlterPartitionAssignmentsReq, err error) {
+	if err := refuseOneAddress(ctx, s.Cluster); err != nil {
+		return nil, err
+	}
+	// The client's cached metadata may lack partitions that were just added.
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
+	resp, err := req.RequestWith(ctx, s.Client)
+	if err != nil {
+		return nil, err
+	}
+	var nodes []int32
+	for _, b := range resp.Brokers {
+		nodes = append(nodes, b.NodeID)
+	}
+	var parts []kadm.PartitionDetail
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			parts = append(parts, kadm.PartitionDetail{Topic: topic, Partition: p.Partition, Replicas: p.Replicas})
+		}
+	}
+	if nodes, err = withoutAvoided(ctx, s, nodes, parts, replicas); err != nil {
+		return nil, err
+	}
+	planned, err := spread(parts, nodes, replicas)
+	for _, p := range planned.Partitions {
+		moves.Assign(p.Topic, p.Partition, p.Replicas)
+	}
+	return moves, err
+}
+
+func exportCommand() *cobra.Command {
+	o := &options{}
+	return connected(&cobra.Command{Use: "export", Short: "Print topics, configs, users, ACLs and quotas as a file for chronik apply", Args: cobra.NoArgs,
+		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+			cluster := &clusterfile.Cluster{Cluster: s.Cluster}
+			return cluster.Export(ctx, s.out, s.output == "json")
+		})}, o)
+}

@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/testutil/long"
+)
+
+// applied runs chronik apply on a text, and checks its exit code and a part of its output.
+func applied(t *testing.T, file, flags string, wantCode int, want string) {
+	t.Helper()
+	code, out, errs := chronik(t, file, strings.Fields("apply -f - "+flags)...)
+	if code != wantCode || !strings.Contains(out+errs, want) {
+		t.Fatalf("apply %s: code %d, want %d with %q\n%s%s", flags, code, wantCode, want, out, errs)
+	}
+}
+
+func TestTheManualsFileIsAppliedAndExported(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/apply.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, file, _ := strings.Cut(string(page), "```yaml\n")
+	file, _, _ = strings.Cut(file, "```")
+	saved := func(text string) string {
+		path := filepath.Join(t.TempDir(), "secret")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	as := func(user, password string) {
+		t.Setenv(UserVariable, user)
+		t.Setenv(PasswordVariable, saved(password))
+	}
+	single(t, func(cfg *config.Node) {
+		cfg.KafkaAddr = "sasl_plaintext://127.0.0.1:0"
+		cfg.BootstrapUserFile = saved("admin:sesame\nroot:other")
+	})
+	as("admin", "sesame")
+	t.Setenv("SHOP_PASSWORD", "first")
+
+	empty := must(t, "", "export")
+	applied(t, file, "", 0, "+ topic orders: partitions 6, retention.ms 30d")
+	applied(t, file, "--check", 1, "differs")
+	applied(t, strings.Replace(file, "partitions: 6", "replicas: 2", 1), "--execute", 1, "stdin:6: topic orders: INVALID_REPLICATION_FACTOR")
+	if now := must(t, "", "export"); now != empty {
+		t.Fatalf("the cluster has changed:\n%s", now)
+	}
+	applied(t, file, "--execute", 0, "authorizer.mode trial -> enforce")
+	applied(t, file, "--check --prune", 0, "matches")
+	applied(t, must(t, "", "export"), "--check --prune", 0, "matches")
+
+	t.Setenv("SHOP_PASSWORD", "second")
+	file = strings.NewReplacer("partitions: 6", "partitions: 7", "30d", "1d").Replace(file)
+	applied(t, file, "--execute --allow-data-loss", 1, "add --allow-moving-keys")
+	applied(t, file, "--execute --allow-moving-keys", 1, "add --allow-data-loss")
+	applied(t, file, "--execute --allow-moving-keys --allow-data-loss", 0, "~ user shop: password")
+
+	// A user that may only read compares all but passwords.
+	must(t, "", "acl", "allow", "shop", "describe,describe-configs", "--cluster", "--topic", "*", "--group", "*")
+	as("shop", "second")
+	applied(t, file, "--check", 0, "the password of shop is neither compared")
+	applied(t, "topics: [{name: more}]", "", 0, "+ topic more")
+	applied(t, "acls: [{principal: shop, allow: read, topic: more}]", "--execute", 1, "nothing was changed")
+
+	as("admin", "sesame")
+	applied(t, "{topics: [], groups: [], users: [], acls: [], quotas: []}", "--execute --prune", 0, "- user shop")
+	left := must(t, "", "export")
+	if strings.Contains(left, "shop") || strings.Contains(left, "packers") || !strings.Contains(left, "name: orders") || !strings.Contains(left, "name: root") {
+		t.Errorf("after pruning:\n%s", left)
+	}
+}
+
+func TestApplyAddsPartitionsAndReplicasTogether(t *testing.T) {
+	long.Test(t)
+	beside(t)
+	three(t)
+	applied(t, "topics: [{name: t, partitions: 1, replicas: 1}]", "--execute", 0, "+ topic t")
+	applied(t, "topics: [{name: t, replicas: 4}]", "--execute", 1, "nothing was changed")
+	const file = "topics: [{name: t, partitions: 3, replicas: 3}]"
+	applied(t, file, "--execute --allow-moving-keys", 0, "replicas 1 -> 3")
+	applied(t, file, "--check", 0, "matches")
+}

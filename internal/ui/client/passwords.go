@@ -1,0 +1,63 @@
+package client
+
+import (
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+)
+
+// PasswordMatch says whether a password is a user's.
+type PasswordMatch int
+
+// The results of ComparePassword.
+const (
+	// PasswordUnknown is the answer of release 0.4.0, and that to a client which may not change the password.
+	PasswordUnknown PasswordMatch = iota
+	PasswordSame
+	PasswordDiffers
+)
+
+// ComparePassword asks whether all of a user's credentials have a password, which it does not send.
+func (s *Cluster) ComparePassword(ctx context.Context, user, password string) (PasswordMatch, error) {
+	stored, err := s.askPassword(ctx, user, adminapi.PasswordQuery{})
+	if err != nil || len(stored) == 0 {
+		return PasswordUnknown, err
+	}
+	query := adminapi.PasswordQuery{StoredKeys: map[int8][]byte{}}
+	for _, c := range stored {
+		m := auth.Mechanism(c.Mechanism)
+		key, err := saltPassword(m, password, c.Salt, c.Iterations)
+		if err != nil {
+			return PasswordUnknown, err
+		}
+		query.StoredKeys[c.Mechanism] = auth.FromSalted(m, c.Salt, key, c.Iterations).StoredKey
+	}
+	if stored, err = s.askPassword(ctx, user, query); err != nil || len(stored) == 0 {
+		return PasswordUnknown, err
+	}
+	for _, c := range stored {
+		if !c.Matches {
+			return PasswordDiffers, nil
+		}
+	}
+	return PasswordSame, nil
+}
+
+func (s *Cluster) askPassword(ctx context.Context, user string, query adminapi.PasswordQuery) ([]adminapi.PasswordStatus, error) {
+	req := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
+	req.Users = []kmsg.DescribeUserSCRAMCredentialsRequestUser{{Name: user}}
+	adminapi.Put(&req.UnknownTags, adminapi.PasswordTag, query)
+	resp, err := req.RequestWith(ctx, s.Client)
+	if err != nil {
+		return nil, err
+	}
+	stored, err := adminapi.Get[[]adminapi.PasswordStatus](&resp.UnknownTags, adminapi.PasswordTag)
+	if errors.Is(err, adminapi.ErrAbsent) {
+		return nil, Answer(resp.ErrorCode, resp.ErrorMessage)
+	}
+	return stored, err
+}

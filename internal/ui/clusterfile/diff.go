@@ -1,0 +1,196 @@
+package clusterfile
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// Diff returns the plan that makes a cluster match a file. Only with prune does it remove anything,
+// and never a topic. The error names the lines that the cluster can't follow.
+func Diff(f *File, s *State, prune bool) (*Plan, error) {
+	d := differ{file: f, state: s, prune: prune, next: s.defaults}
+	d.Notes = slices.Clone(f.notes)
+	d.diffUsers()
+	d.diffACLs()
+	d.diffCluster()
+	d.diffTopics()
+	d.diffGroups()
+	d.diffQuotas()
+	if len(d.spared) > 0 {
+		d.note("not in the file, and removed only with --prune: %s", some(d.spared))
+	}
+	slices.SortStableFunc(d.steps, func(a, b step) int { return cmp.Compare(a.phase, b.phase) })
+	return &d.Plan, errors.Join(d.errs...)
+}
+
+type differ struct {
+	Plan
+	file  *File
+	state *State
+	prune bool
+	// next has the topics' defaults after the plan, once diffCluster has run.
+	next   config.Layers
+	spared []string
+	errs   []error
+}
+
+func (d *differ) note(format string, args ...any) {
+	d.Notes = append(d.Notes, fmt.Sprintf(format, args...))
+}
+
+func (d *differ) fail(at place, format string, args ...any) {
+	d.errs = append(d.errs, at.errorf(format, args...))
+}
+
+func (d *differ) add(s step) {
+	if len(s.changes) > 0 {
+		d.steps = append(d.steps, s)
+	}
+}
+
+// prunes reports whether something that the file lacks is removed, and otherwise notes it.
+func (d *differ) prunes(what string) bool {
+	if !d.prune {
+		d.spared = append(d.spared, what)
+	}
+	return d.prune
+}
+
+// some lists the first few of many.
+func some(all []string) string {
+	const most = 5
+	if len(all) > most {
+		return fmt.Sprintf("%s, and %d more", strings.Join(all[:most], ", "), len(all)-most)
+	}
+	return strings.Join(all, ", ")
+}
+
+// managedElsewhere reports whether moves of partitions or the registry set a config.
+func managedElsewhere(name string) bool {
+	return strings.Contains(name, ".replication.throttled.") || name == config.RegistryMark
+}
+
+// protecting are the configs whose removal could open the cluster, or lock its administrators out.
+var protecting = []string{config.AuthorizerMode, config.SuperUsers, config.SASLMechanisms, config.AllowWithoutACL}
+
+// after returns the configs that a resource will have.
+func (d *differ) after(have, want map[string]string) map[string]string {
+	next := map[string]string{}
+	for name, value := range have {
+		if !d.prune || !prunable(name) {
+			next[name] = value
+		}
+	}
+	maps.Copy(next, want)
+	return next
+}
+
+func prunable(name string) bool { return !managedElsewhere(name) && !slices.Contains(protecting, name) }
+
+// owner is a kind of resource that has configs.
+type owner struct {
+	kind     string
+	resource kmsg.ConfigResourceType
+	table    *config.Table
+}
+
+var (
+	clusterOwner = owner{"cluster", kmsg.ConfigResourceTypeBroker, config.Brokers}
+	topicOwner   = owner{"topic", kmsg.ConfigResourceTypeTopic, config.Topics}
+	groupOwner   = owner{"group", kmsg.ConfigResourceTypeGroupConfig, config.Groups}
+)
+
+// typed returns a value as people type it.
+func (o owner) typed(name, value string) string {
+	if def, ok := o.table.Lookup(name); ok {
+		return cmp.Or(def.InUnits(value), value)
+	}
+	return value
+}
+
+// same reports whether two values of a config differ only in their spelling.
+func (o owner) same(name, a, b string) bool {
+	def, ok := o.table.Lookup(name)
+	switch {
+	case !ok || def.Type == config.String:
+		return strings.TrimSpace(a) == strings.TrimSpace(b)
+	case def.Type == config.List:
+		return slices.Equal(config.SplitList(a), config.SplitList(b))
+	case def.Type == config.Boolean:
+		return isTrue(a) == isTrue(b)
+	}
+	return number(a).Cmp(number(b)) == 0
+}
+
+// alter adds the step that changes the configs of a resource. losses has the reason for each config
+// whose change deletes records.
+func (d *differ) alter(when phase, o owner, want configured, have, losses map[string]string) {
+	var changes []Change
+	var ops []kadm.AlterConfig
+	for _, name := range keysOf(have, want.configs) {
+		from, had := have[name]
+		to, wanted := want.configs[name]
+		c := Change{Action: change, Kind: o.kind, Name: want.name, Why: losses[name]}
+		op := kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: &to}
+		switch {
+		case wanted && !had:
+			c.Detail = fmt.Sprintf("%s (default) -> %s", name, o.typed(name, to))
+		case wanted && !o.same(name, from, to):
+			c.Detail = fmt.Sprintf("%s %s -> %s", name, o.typed(name, from), o.typed(name, to))
+		case !wanted && prunable(name) && d.prunes(name+" of "+c.subject()):
+			c.Detail = fmt.Sprintf("%s %s -> (default)", name, o.typed(name, from))
+			op = kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name}
+		default:
+			continue
+		}
+		if c.Why != "" {
+			c.Needs = LosesData
+		}
+		changes = append(changes, c)
+		ops = append(ops, op)
+	}
+	d.add(step{when, want.at, changes, func(ctx context.Context, c *Cluster, dry bool) error {
+		return c.AlterOrCheck(ctx, o.resource, []string{want.name}, dry, ops...)
+	}})
+}
+
+// keysOf returns the keys that either map has, in order.
+func keysOf[A, B any](a map[string]A, b map[string]B) []string {
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b))
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+func (d *differ) diffCluster() {
+	if d.file.has(clusterSection) {
+		d.next.Cluster = d.after(d.state.cluster, d.file.cluster.configs)
+		d.alter(defaults, clusterOwner, d.file.cluster, d.state.cluster, d.lossesByDefaults())
+	}
+}
+
+func (d *differ) diffGroups() {
+	wanted := map[string]configured{}
+	for _, g := range d.file.groups {
+		wanted[g.name] = g
+	}
+	for _, name := range keysOf(wanted, d.state.groups) {
+		g, listed := wanted[name]
+		if !listed {
+			g = configured{at: d.file.sections[groupsSection], name: name}
+		}
+		if d.state.groups[name] == nil {
+			d.fail(g.at, "comparing the group %s needs describe-configs on it", name)
+		}
+		d.alter(limiting, groupOwner, g, d.state.groups[name], nil)
+	}
+}

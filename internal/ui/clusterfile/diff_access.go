@@ -1,0 +1,176 @@
+package clusterfile
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+// mayAlter stands in for the dry run that the requests about users, ACLs and moves lack.
+func (c *Cluster) mayAlter(ctx context.Context) error {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.IncludeClusterAuthorizedOperations = true
+	resp, err := req.RequestWith(ctx, c.Client)
+	if err == nil && !auth.Operations(resp.ClusterAuthorizedOperations).Has(auth.Alter) {
+		return client.Refusal(kerr.ClusterAuthorizationFailed, "this needs alter on the cluster")
+	}
+	return err
+}
+
+// administer adds a step whose request has no dry run.
+func (d *differ) administer(when phase, at place, changes []Change, run func(context.Context, *Cluster) error) {
+	d.add(step{when, at, changes, func(ctx context.Context, c *Cluster, dry bool) error {
+		if dry {
+			return c.mayAlter(ctx)
+		}
+		return run(ctx, c)
+	}})
+}
+
+func (d *differ) diffUsers() {
+	unlisted := maps.Clone(d.state.users)
+	for _, u := range d.file.users {
+		delete(unlisted, u.name)
+		switch match, exists := d.state.users[u.name]; {
+		case !exists && u.password == "":
+			d.fail(u.at, "the user %s does not exist yet, and needs password: {env: VARIABLE} or {file: PATH}", u.name)
+		case !exists:
+			d.setPassword(u, Change{Action: add, Kind: "user", Name: u.name})
+		case match == client.PasswordDiffers:
+			d.setPassword(u, Change{Action: change, Kind: "user", Name: u.name, Detail: "password"})
+		case match == client.PasswordUnknown && u.password != "":
+			d.note("%s: the password of %s is neither compared nor changed: that needs the right to change it, and release 0.5.0", u.at, u.name)
+		}
+	}
+	coming := auth.ParseSuperUsers(d.file.cluster.configs[config.SuperUsers])
+	for _, name := range slices.Sorted(maps.Keys(unlisted)) {
+		if name == d.state.self || d.state.super[auth.User(name)] || coming[auth.User(name)] || !d.prunes("user "+name) {
+			continue
+		}
+		changes := []Change{{Action: remove, Kind: "user", Name: name}}
+		d.administer(revoking, d.file.sections[usersSection], changes, func(ctx context.Context, c *Cluster) error {
+			return c.DeleteUsers(ctx, []string{name})
+		})
+	}
+}
+
+func (d *differ) setPassword(u user, c Change) {
+	when := granting
+	if u.name == d.state.self {
+		when = ownLogin
+	}
+	d.administer(when, u.at, []Change{c}, func(ctx context.Context, c *Cluster) error {
+		return c.SetPassword(ctx, u.name, u.password)
+	})
+}
+
+func (d *differ) diffACLs() {
+	if d.state.aclsOff && len(d.file.acls) > 0 {
+		d.tryACLs()
+	}
+	have := map[auth.ACL]bool{}
+	for _, a := range d.state.acls {
+		have[a] = true
+	}
+	var missing, surplus []auth.ACL
+	wanted := map[auth.ACL]bool{}
+	for _, a := range d.file.acls {
+		if !have[a.ACL] && !wanted[a.ACL] {
+			missing = append(missing, a.ACL)
+		}
+		wanted[a.ACL] = true
+	}
+	for _, a := range d.state.acls {
+		if !wanted[a] && d.prunes("acl "+a.String()) {
+			surplus = append(surplus, a)
+		}
+	}
+	// Denials come first and go last, so that no client has more rights in between. Deny sorts before Allow.
+	slices.SortStableFunc(missing, func(a, b auth.ACL) int { return cmp.Compare(a.Permission, b.Permission) })
+	slices.SortStableFunc(surplus, func(a, b auth.ACL) int { return cmp.Compare(b.Permission, a.Permission) })
+	d.changeACLs(granting, add, missing, (*Cluster).CreateACLs)
+	d.changeACLs(revoking, remove, surplus, (*Cluster).DeleteACLs)
+}
+
+func (d *differ) changeACLs(when phase, action string, all []auth.ACL, send func(*Cluster, context.Context, []auth.ACL) error) {
+	for acls := range slices.Chunk(all, perRequest) {
+		var changes []Change
+		for _, a := range acls {
+			changes = append(changes, Change{Action: action, Kind: "acl", Detail: a.String()})
+		}
+		d.administer(when, d.file.sections[aclsSection], changes, func(ctx context.Context, c *Cluster) error { return send(c, ctx, acls) })
+	}
+}
+
+// tryACLs puts ACLs on trial if the file turns them on. A cluster takes none while they are off,
+// and to enforce them before they exist would lock out every client.
+func (d *differ) tryACLs() {
+	if mode := d.file.cluster.configs[config.AuthorizerMode]; mode == "" || mode == config.AuthorizerOff {
+		d.fail(d.file.acls[0].at, "ACLs are off: set %s to trial or enforce in the configs of the section cluster", config.AuthorizerMode)
+		return
+	}
+	trial := map[string]string{config.AuthorizerMode: config.AuthorizerTrial}
+	d.alter(granting, clusterOwner, configured{at: d.file.cluster.at, configs: trial}, nil, nil)
+	onTrial := *d.state
+	onTrial.cluster = map[string]string{}
+	maps.Copy(onTrial.cluster, d.state.cluster)
+	maps.Copy(onTrial.cluster, trial)
+	d.state = &onTrial
+}
+
+func (d *differ) diffQuotas() {
+	have := map[string]client.Quota{}
+	for _, q := range d.state.quotas {
+		have[entityName(q.Who)] = q
+	}
+	wanted := map[string]quota{}
+	for _, q := range d.file.quotas {
+		wanted[entityName(q.Who)] = q
+	}
+	for _, name := range keysOf(have, wanted) {
+		q, listed := wanted[name]
+		if !listed {
+			q = quota{d.file.sections[quotasSection], client.Quota{Who: have[name].Who}}
+		}
+		d.diffLimits(q, have[name].Limits)
+	}
+}
+
+func (d *differ) diffLimits(q quota, have map[string]float64) {
+	var changes []Change
+	values := map[string]*float64{}
+	for _, kind := range client.QuotaKinds {
+		from, had := have[kind.Key]
+		to, wanted := q.Limits[kind.Key]
+		c := Change{Kind: "quota", Name: entityName(q.Who)}
+		switch {
+		case wanted && !had:
+			c.Action = add
+			c.Detail = kind.Name + " " + kind.Format(to)
+			values[kind.Key] = &to
+		case wanted && from != to:
+			c.Action = change
+			c.Detail = fmt.Sprintf("%s %s -> %s", kind.Name, kind.Format(from), kind.Format(to))
+			values[kind.Key] = &to
+		case !wanted && had && d.prunes(kind.Name+" "+c.subject()):
+			c.Action = remove
+			c.Detail = kind.Name + " " + kind.Format(from)
+			values[kind.Key] = nil
+		default:
+			continue
+		}
+		changes = append(changes, c)
+	}
+	d.add(step{limiting, q.at, changes, func(ctx context.Context, c *Cluster, dry bool) error {
+		return c.SetOrCheckQuotas(ctx, q.Who, values, dry)
+	}})
+}

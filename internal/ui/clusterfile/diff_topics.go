@@ -1,0 +1,115 @@
+package clusterfile
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+func (d *differ) diffTopics() {
+	unlisted := maps.Clone(d.state.topics)
+	for _, t := range d.file.topics {
+		delete(unlisted, t.name)
+		switch have, exists := d.state.topics[t.name]; {
+		case !exists:
+			d.createTopic(t)
+		case have.own:
+			d.fail(t.at, "%s is the server's own topic: remove it from the file", t.name)
+		case have.configs == nil:
+			d.fail(t.at, "comparing the topic %s needs describe-configs on it", t.name)
+		default:
+			d.configureTopic(t, have)
+			d.growTopic(t, have)
+			d.replicateTopic(t, have)
+		}
+	}
+	maps.DeleteFunc(unlisted, func(_ string, t topicState) bool { return t.own })
+	if len(unlisted) > 0 && d.file.has(topicsSection) {
+		d.note("topics that are not in the file stay as they are: %s", some(slices.Sorted(maps.Keys(unlisted))))
+	}
+}
+
+func (d *differ) createTopic(t topic) {
+	var details []string
+	if t.partitions > 0 {
+		details = append(details, fmt.Sprint("partitions ", t.partitions))
+	}
+	if t.replicas > 0 {
+		details = append(details, fmt.Sprint("replicas ", t.replicas))
+	}
+	configs := map[string]*string{}
+	for _, name := range slices.Sorted(maps.Keys(t.configs)) {
+		configs[name] = new(t.configs[name])
+		details = append(details, name+" "+topicOwner.typed(name, t.configs[name]))
+	}
+	changes := []Change{{Action: add, Kind: "topic", Name: t.name, Detail: strings.Join(details, ", ")}}
+	d.add(step{inheriting, t.at, changes, func(ctx context.Context, c *Cluster, dry bool) error {
+		create := c.Admin.CreateTopics
+		if dry {
+			create = c.Admin.ValidateCreateTopics
+		}
+		results, err := create(ctx, int32(cmp.Or(t.partitions, -1)), int16(cmp.Or(t.replicas, -1)), configs, t.name)
+		return cmp.Or(err, client.Refusal(results[t.name].Err, results[t.name].ErrMessage))
+	}})
+}
+
+func (d *differ) configureTopic(t topic, have topicState) {
+	p := d.passage(have.configs, d.after(have.configs, t.configs))
+	losses := map[string]string{}
+	for _, name := range p.byOwn {
+		losses[name] = "the new " + name + " may delete records"
+	}
+	d.alter(p.when, topicOwner, t.configured, have.configs, losses)
+}
+
+func (d *differ) growTopic(t topic, have topicState) {
+	if t.partitions == 0 || t.partitions == have.partitions {
+		return
+	}
+	if t.partitions < have.partitions {
+		d.fail(t.at, "the topic %s can't lose partitions: write partitions: %d, as it has", t.name, have.partitions)
+		return
+	}
+	changes := []Change{{
+		Action: change, Kind: "topic", Name: t.name, Detail: fmt.Sprintf("partitions %d -> %d", have.partitions, t.partitions),
+		Needs: MovesKeys, Why: "keys move to other partitions",
+	}}
+	d.add(step{resizing, t.at, changes, func(ctx context.Context, c *Cluster, dry bool) error {
+		grow := c.Admin.UpdatePartitions
+		if dry {
+			grow = c.Admin.ValidateUpdatePartitions
+		}
+		results, err := grow(ctx, t.partitions, t.name)
+		return cmp.Or(err, client.Refusal(results[t.name].Err, results[t.name].ErrMessage))
+	}})
+}
+
+func (d *differ) replicateTopic(t topic, have topicState) {
+	if t.replicas == 0 || t.replicas == have.replicas {
+		return
+	}
+	c := Change{Action: change, Kind: "topic", Name: t.name, Detail: fmt.Sprintf("replicas %d -> %d", have.replicas, t.replicas)}
+	if have.replicas == 0 {
+		c.Detail = fmt.Sprint("replicas (various) -> ", t.replicas)
+	}
+	if t.replicas < have.replicas || have.replicas == 0 {
+		c.Needs = LosesData
+		c.Why = "copies of records may be deleted"
+	}
+	d.add(step{resizing, t.at, []Change{c}, func(ctx context.Context, c *Cluster, dry bool) error {
+		moves, err := c.PlanReplicas(ctx, t.name, t.replicas)
+		if err != nil {
+			return err
+		}
+		if dry {
+			return c.mayAlter(ctx)
+		}
+		c.Note("replicas move in the background: chronik reassign status shows the progress")
+		return c.Reassign(ctx, moves)
+	}})
+}

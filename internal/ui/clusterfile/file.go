@@ -1,0 +1,102 @@
+// Package clusterfile keeps a cluster's topics, configs, users, ACLs and quotas as a YAML file says.
+//
+// Parse reads files, Cluster.Read the cluster, and Diff compares the two without I/O. Its Plan is
+// then validated and executed. Export writes a file in which Diff finds no difference.
+package clusterfile
+
+import (
+	"fmt"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+// The sections of a file.
+const (
+	clusterSection = "cluster"
+	topicsSection  = "topics"
+	groupsSection  = "groups"
+	usersSection   = "users"
+	aclsSection    = "acls"
+	quotasSection  = "quotas"
+)
+
+var sections = []string{clusterSection, topicsSection, groupsSection, usersSection, aclsSection, quotasSection}
+
+// File is the content of one or more files.
+type File struct {
+	// sections has those that are present. The others are neither compared nor pruned.
+	sections map[string]place
+	cluster  configured
+	topics   []topic
+	groups   []configured
+	users    []user
+	acls     []acl
+	quotas   []quota
+	notes    []string
+}
+
+func (f *File) has(section string) bool {
+	_, ok := f.sections[section]
+	return ok
+}
+
+// place is a line of a file, as FILE:LINE.
+type place string
+
+func (p place) errorf(format string, args ...any) error {
+	return fmt.Errorf("%s: %w", p, fmt.Errorf(format, args...))
+}
+
+// configured is a topic, a group or the cluster, with its configs in Kafka's units.
+type configured struct {
+	at      place
+	name    string
+	configs map[string]string
+}
+
+type topic struct {
+	configured
+	partitions, replicas int // 0 accepts any number.
+}
+
+type user struct {
+	at       place
+	name     string
+	password string // Without one, the user must exist and keeps its password.
+}
+
+type acl struct {
+	at place
+	auth.ACL
+}
+
+type quota struct {
+	at place
+	client.Quota
+}
+
+// resourceKeys has the key that names each type of resource in an ACL.
+var resourceKeys = map[auth.ResourceType]string{
+	auth.Topic: "topic", auth.Group: "group", auth.Cluster: "cluster", auth.TransactionalID: "transactional-id",
+	auth.DelegationToken: "delegation-token", auth.UserResource: "user-resource",
+}
+
+// entityKeys say whose quota it is. They are Kafka's types of entities.
+var entityKeys = []string{"user", "client-id", "ip"}
+
+// defaultName stands for all clients without a quota of their own, as in Kafka's tools.
+const defaultName = "<default>"
+
+// entityName identifies an entity. Unlike its String method, it tells the default from the name *.
+func entityName(e client.Entity) string {
+	text := ""
+	for _, key := range entityKeys {
+		if name, ok := e[key]; ok && name == nil {
+			text += " " + key + " " + defaultName
+		} else if ok {
+			text += fmt.Sprintf(" %s %q", key, *name)
+		}
+	}
+	return "of" + text
+}

@@ -1,0 +1,149 @@
+package clusterfile
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// Risk is the name of the flag that allows a change.
+type Risk string
+
+// The risks of changes.
+const (
+	LosesData Risk = "allow-data-loss"
+	MovesKeys Risk = "allow-moving-keys"
+)
+
+// The actions of changes.
+const (
+	add    = "add"
+	change = "change"
+	remove = "remove"
+)
+
+// Change is one difference between a file and a cluster.
+type Change struct {
+	Action string `json:"action"` // add, change or remove
+	Kind   string `json:"kind"`   // cluster, topic, group, user, acl or quota
+	Name   string `json:"name,omitempty"`
+	Detail string `json:"detail,omitempty"`
+	Needs  Risk   `json:"needs,omitempty"`
+	// Why gives the reason for Needs.
+	Why string `json:"why,omitempty"`
+}
+
+func (c Change) subject() string {
+	if c.Name == "" {
+		return c.Kind
+	}
+	return c.Kind + " " + c.Name
+}
+
+// String returns one line for a terminal.
+func (c Change) String() string {
+	line := map[string]string{add: "+ ", change: "~ ", remove: "- "}[c.Action] + c.subject()
+	if c.Detail != "" {
+		line += ": " + c.Detail
+	}
+	if c.Needs != "" {
+		line += fmt.Sprintf(" (%s: --%s)", c.Why, c.Needs)
+	}
+	return line
+}
+
+// phase orders steps, so that a run that stops halfway has locked out no client, and has not
+// shortened a retention by accident.
+type phase int
+
+const (
+	granting   phase = iota // Users and ACLs exist before ACLs are enforced.
+	overriding              // Topics get their own configs before the defaults change.
+	defaults
+	inheriting // Topics are created, or return to the defaults, once those are final.
+	resizing
+	limiting // Groups may name new topics, and quotas may slow this client.
+	revoking // Later steps could have needed a permission that goes.
+	ownLogin // No new connection can log in afterwards.
+)
+
+// step is one request. With dry it changes nothing, and only asks whether it would be accepted.
+type step struct {
+	phase   phase
+	at      place
+	changes []Change
+	run     func(ctx context.Context, c *Cluster, dry bool) error
+}
+
+func (s step) send(ctx context.Context, c *Cluster, dry bool) error {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	if err := s.run(ctx, c, dry); err != nil {
+		return s.at.errorf("%s: %w", s.changes[0].subject(), err)
+	}
+	return nil
+}
+
+// Plan has the steps that make a cluster match a file.
+type Plan struct {
+	// Notes are remarks that are no differences.
+	Notes []string
+	steps []step
+}
+
+// Changes returns the differences in the order of their execution.
+func (p *Plan) Changes() []Change {
+	all := []Change{}
+	for _, s := range p.steps {
+		all = append(all, s.changes...)
+	}
+	return all
+}
+
+// Refuse returns an error for each change with a risk that is not allowed.
+func (p *Plan) Refuse(allowed ...Risk) error {
+	var errs []error
+	for _, s := range p.steps {
+		for _, c := range s.changes {
+			if c.Needs != "" && !slices.Contains(allowed, c.Needs) {
+				errs = append(errs, s.at.errorf("%s: %s: add --%s if you mean that", c.subject(), c.Why, c.Needs))
+			}
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// Validate asks the cluster whether it would accept each step. Unless the plan is to be executed, a
+// missing permission is no error, so that a user that may only read can compare.
+func (p *Plan) Validate(ctx context.Context, c *Cluster, toExecute bool) error {
+	var errs []error
+	for _, s := range p.steps {
+		err := s.send(ctx, c, true)
+		if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
+			return err
+		}
+		if toExecute || !forbidden(err) {
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func forbidden(err error) bool {
+	return errors.Is(err, kerr.ClusterAuthorizationFailed) || errors.Is(err, kerr.TopicAuthorizationFailed) ||
+		errors.Is(err, kerr.GroupAuthorizationFailed)
+}
+
+// Execute makes the changes until one fails, and returns how many it has made.
+func (p *Plan) Execute(ctx context.Context, c *Cluster) (made int, err error) {
+	for _, s := range p.steps {
+		if err := s.send(ctx, c, false); err != nil {
+			return made, err
+		}
+		made += len(s.changes)
+	}
+	return made, nil
+}

@@ -1,0 +1,218 @@
+package clusterfile
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+// Cluster is the cluster that a file is compared with. Its Timeout bounds each step, not their sum.
+type Cluster struct {
+	*client.Cluster
+	// User has logged in with a password, unless it is empty.
+	User string
+	// PlanReplicas returns the moves that give each partition of a topic so many replicas.
+	PlanReplicas func(ctx context.Context, topic string, replicas int) (kadm.AlterPartitionAssignmentsReq, error)
+}
+
+// State is the part of a cluster that files describe. Configs are those set at run time.
+type State struct {
+	cluster map[string]string
+	topics  map[string]topicState
+	// hidden is how many topics' configs the user may not see. It is known if cluster is.
+	hidden int
+	// defaults has the broker configs behind the topics' own, as one node sees them.
+	defaults config.Layers
+	groups   map[string]map[string]string
+	users    map[string]client.PasswordMatch
+	self     string
+	super    map[auth.Principal]bool
+	acls     []auth.ACL
+	aclsOff  bool
+	quotas   []client.Quota
+}
+
+type topicState struct {
+	partitions int
+	replicas   int               // It is 0 if the partitions differ.
+	configs    map[string]string // It is nil if the user may not see them.
+	// own marks the server's topics, which it creates by itself.
+	own bool
+}
+
+// Read asks for the sections that a file has, so that it needs no permission for the others.
+func (c *Cluster) Read(ctx context.Context, f *File) (*State, error) {
+	s := &State{self: c.User}
+	for _, part := range []struct {
+		what   string
+		needed bool
+		read   func(context.Context, *File, *State) error
+	}{
+		{"topics", f.has(topicsSection) || f.has(clusterSection), c.readTopics},
+		{"the cluster's configs", f.has(clusterSection), c.readCluster},
+		{"groups' configs", f.has(groupsSection), c.readGroups},
+		{"users", f.has(usersSection), c.readUsers},
+		{"ACLs", f.has(aclsSection), c.readACLs},
+		{"quotas", f.has(quotasSection), c.readQuotas},
+	} {
+		if !part.needed {
+			continue
+		}
+		bounded, cancel := context.WithTimeout(ctx, c.Timeout)
+		err := part.read(bounded, f, s)
+		cancel()
+		if err != nil {
+			return nil, fmt.Errorf("reading %s: %w", part.what, err)
+		}
+	}
+	return s, c.comparePasswords(ctx, f, s)
+}
+
+func (c *Cluster) readTopics(ctx context.Context, _ *File, s *State) error {
+	topics, err := c.Topics(ctx, true)
+	if err != nil {
+		return err
+	}
+	replicas, err := c.replicas(ctx, topics)
+	if err != nil {
+		return err
+	}
+	s.defaults = config.Layers{Broker: map[string]string{}, Cluster: map[string]string{}, Static: map[string]string{}}
+	configs := map[string]map[string]string{}
+	err = c.describe(ctx, kmsg.ConfigResourceTypeTopic, slices.Sorted(maps.Keys(replicas)), func(name string, all described) {
+		configs[name] = all.from(kmsg.ConfigSourceDynamicTopicConfig)
+		all.addDefaults(s.defaults)
+	})
+	s.topics = map[string]topicState{}
+	for _, t := range topics {
+		own := t.Internal || configs[t.Name][config.RegistryMark] == "true"
+		s.topics[t.Name] = topicState{t.Partitions, replicas[t.Name], configs[t.Name], own}
+	}
+	return err
+}
+
+// replicas returns the number that each topic has once its moves have ended. The metadata counts too
+// many during a move, and one behind one address, so it only serves users that may not list moves.
+func (c *Cluster) replicas(ctx context.Context, topics []client.Topic) (map[string]int, error) {
+	var set kadm.TopicsSet
+	for _, t := range topics {
+		for p := range int32(t.Partitions) {
+			set.Add(t.Name, p)
+		}
+	}
+	targets, err := c.Targets(ctx, set)
+	if err != nil && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		return nil, err
+	}
+	counts := map[string]int{}
+	for partition, nodes := range targets {
+		if count, seen := counts[partition.Topic]; !seen {
+			counts[partition.Topic] = len(nodes)
+		} else if count != len(nodes) {
+			counts[partition.Topic] = 0
+		}
+	}
+	for _, t := range topics {
+		if _, listed := counts[t.Name]; !listed {
+			counts[t.Name] = t.Replication
+		}
+	}
+	return counts, nil
+}
+
+func (c *Cluster) readCluster(ctx context.Context, _ *File, s *State) error {
+	names, err := c.resources(ctx, kmsg.ConfigResourceTypeTopic)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if s.topics[name].configs == nil {
+			s.hidden++
+		}
+	}
+	return c.describe(ctx, kmsg.ConfigResourceTypeBroker, []string{""}, func(_ string, all described) {
+		s.cluster = all.from(kmsg.ConfigSourceDynamicDefaultBrokerConfig)
+		s.defaults.Cluster = s.cluster
+	})
+}
+
+func (c *Cluster) readGroups(ctx context.Context, f *File, s *State) error {
+	names, err := c.resources(ctx, kmsg.ConfigResourceTypeGroupConfig)
+	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		c.Note("only the file's groups are compared: listing the others needs describe-configs on the cluster")
+	} else if err != nil {
+		return err
+	}
+	for _, g := range f.groups {
+		names = append(names, g.name)
+	}
+	slices.Sort(names)
+	s.groups = map[string]map[string]string{}
+	return c.describe(ctx, kmsg.ConfigResourceTypeGroupConfig, slices.Compact(names), func(name string, all described) {
+		s.groups[name] = all.from(kmsg.ConfigSource(config.SourceGroup))
+	})
+}
+
+func (c *Cluster) readUsers(ctx context.Context, _ *File, s *State) error {
+	users, err := c.Users(ctx)
+	if err != nil {
+		return err
+	}
+	s.users = map[string]client.PasswordMatch{}
+	for _, u := range users {
+		s.users[u.User] = client.PasswordUnknown
+	}
+	brokers, err := c.Admin.ListBrokers(ctx)
+	if err != nil {
+		return err
+	}
+	var nodes []string
+	for _, id := range brokers.NodeIDs() {
+		nodes = append(nodes, fmt.Sprint(id))
+	}
+	s.super = map[auth.Principal]bool{}
+	err = c.describe(ctx, kmsg.ConfigResourceTypeBroker, nodes, func(_ string, all described) { all.addSuperUsers(s.super) })
+	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		return nil // Such a user is no super user, so the cluster does not let it delete one.
+	}
+	return err
+}
+
+func (c *Cluster) comparePasswords(ctx context.Context, f *File, s *State) (err error) {
+	for _, u := range f.users {
+		if _, exists := s.users[u.name]; !exists || u.password == "" {
+			continue
+		}
+		bounded, cancel := context.WithTimeout(ctx, c.Timeout)
+		s.users[u.name], err = c.ComparePassword(bounded, u.name, u.password)
+		cancel()
+		if err != nil {
+			return u.at.errorf("comparing the password of %s: %w", u.name, err)
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) readACLs(ctx context.Context, _ *File, s *State) (err error) {
+	s.acls, err = c.StoredACLs(ctx, "")
+	s.aclsOff = errors.Is(err, client.ErrACLsOff)
+	if s.aclsOff {
+		return nil
+	}
+	return err
+}
+
+func (c *Cluster) readQuotas(ctx context.Context, _ *File, s *State) (err error) {
+	s.quotas, err = c.Quotas(ctx, nil)
+	return err
+}
