@@ -146,8 +146,10 @@ var folders = []folder{
 		"client":      nil,
 		"importer":    {"client"},
 		"clusterfile": {"client"},
+		"kafkaenv":    nil,
+		"kafkatools":  {"client"},
 		"console":     {"client", "search"},
-		"cli":         {"client", "clusterfile", "console", "importer", "profile", "search"},
+		"cli":         {"client", "clusterfile", "console", "importer", "kafkaenv", "profile", "search"},
 	}},
 }
 

@@ -160,6 +160,12 @@ func (n *Node) SetKafka(name, value string) {
 // that look like settings and are none. These are not errors, because Kubernetes sets such
 // variables for a service named chronik. Notes names the values that have lost against others.
 func Load(n *Node, fs *pflag.FlagSet, environ []string, readFile func(string) ([]byte, error)) (warnings []string, err error) {
+	return LoadWith(n, fs, environ, readFile, func() []string { return nil })
+}
+
+// LoadWith is Load for a server that obeys --kafka-env. With that flag it calls kafkaEnv, which adds
+// to the settings that were read, and returns its warnings.
+func LoadWith(n *Node, fs *pflag.FlagSet, environ []string, readFile func(string) ([]byte, error), kafkaEnv func() []string) (warnings []string, err error) {
 	env := make(map[string]string)
 	for _, e := range environ {
 		if k, v, ok := strings.Cut(e, "="); ok && strings.HasPrefix(k, envPrefix) {
@@ -196,6 +202,10 @@ func Load(n *Node, fs *pflag.FlagSet, environ []string, readFile func(string) ([
 	if err != nil {
 		return nil, err
 	}
+	ofKafka := kafkaVariables(environ)
+	if n.KafkaEnv {
+		ofKafka = kafkaEnv()
+	}
 	for _, name := range slices.Sorted(maps.Keys(n.Kafka)) {
 		n.setBroker(name, n.Kafka[name])
 	}
@@ -205,7 +215,7 @@ func Load(n *Node, fs *pflag.FlagSet, environ []string, readFile func(string) ([
 	for _, name := range slices.Sorted(maps.Keys(env)) {
 		warnings = append(warnings, "the environment variable "+name+" is ignored: Chronik has no such setting")
 	}
-	return append(warnings, kafkaVariables(environ)...), nil
+	return append(warnings, ofKafka...), nil
 }
 
 func (n *Node) complete(s setting, fs *pflag.FlagSet, env, file map[string]string, path string) {

@@ -210,6 +210,10 @@ type Node struct {
 	// Kafka holds broker configs by Kafka's names, for example log.retention.ms. Configs set at run
 	// time take precedence.
 	Kafka map[string]string
+	// KafkaEnv has the server read the variables of Kafka's container images.
+	KafkaEnv bool
+	// Users has the passwords, by name, of the users that those variables declare.
+	Users map[string]string
 	// AuditLog is a file for refusals, logins, and changes that affect other clients. If it is
 	// empty, the node's log has the refusals and changes.
 	AuditLog string

@@ -78,6 +78,7 @@ func clusterSettings() []setting {
 		integer("replication-factor", "replicas of a topic that is created without a replication factor; 0 means three, or one on each node if there are fewer nodes", 0, math.MaxInt16,
 			func(n *Node) *int16 { return &n.ReplicationFactor }),
 		{name: kafkaSetting, kind: "name=value", usage: "a broker config under Kafka's name, for example log.retention.ms=1h; may be repeated", set: setKafka, get: func(*Node) string { return "" }},
+		boolean("kafka-env", "read the variables of Kafka's container images, such as KAFKA_LISTENERS", func(n *Node) *bool { return &n.KafkaEnv }),
 		oneOf("log-level", "level", "the least severe lines that are logged", []string{"debug", "info", "warn", "error"}, func(n *Node) *string { return &n.LogLevel }).
 			alias("warning", "warn"),
 		text("audit-log", "file", "a file for refusals, logins, and changes that affect other clients; if unset, the log has the refusals and changes", func(n *Node) *string { return &n.AuditLog }),

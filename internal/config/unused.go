@@ -125,7 +125,7 @@ func kafkaVariables(environ []string) (warnings []string) {
 		if flag, own := ownFlags[name]; own {
 			instead = settingNamed(flag).env()
 		}
-		warnings = append(warnings, fmt.Sprintf("the environment variable %s is ignored: set %s", variable, instead))
+		warnings = append(warnings, fmt.Sprintf("the environment variable %s is ignored: set %s, or have Kafka's variables read with --kafka-env", variable, instead))
 	}
 	return warnings
 }

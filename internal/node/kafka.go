@@ -80,6 +80,7 @@ func (n *Node) serve(c *Core) error {
 	if err := n.createFirstUsers(c); err != nil {
 		return err
 	}
+	n.declareUsers(c)
 	if !first {
 		if err := listen(n.kafka.server.Start); err != nil {
 			return err

@@ -26,6 +26,10 @@ import (
 // and syncs its data.
 const drainTime = 10 * time.Second
 
+// kafkaStarted has the words for which Testcontainers and scripts wait in the log of a Kafka container.
+const kafkaStarted = "for tools that wait for Kafka: [KafkaServer id=%d] started (kafka.server.KafkaServer), " +
+	"Transitioning from RECOVERY to RUNNING, Kafka Server started\n"
+
 func serverCommand(code *int) *cobra.Command {
 	return &cobra.Command{
 		Use:                "server",
@@ -49,6 +53,7 @@ func Server(args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintln(stdout, Version())
 		return 0
 	}
+	defer f.container.Close()
 	cfg := f.cfg
 	warnings, notes, err := f.load(newLogger(stderr, cfg))
 	if err != nil {
@@ -114,6 +119,9 @@ func serve(cfg *config.Node, log *slog.Logger, stdout, stderr io.Writer) int {
 		started()
 		super.tell("READY=1", "STATUS=serving Kafka clients on "+n.KafkaAddr())
 		fmt.Fprintf(stdout, "chronik ready: kafka %s, data %s, node %d\n", n.KafkaAddr(), cfg.DataDir, cfg.ID())
+		if cfg.KafkaEnv {
+			fmt.Fprintf(stdout, kafkaStarted, cfg.ID())
+		}
 		if at := consoleURL(n.AdminAddr()); at != "" && n.ConsoleAccess() != config.ConsoleOff {
 			fmt.Fprintf(stdout, "console: %s\n", at)
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node"
+	"github.com/chronik-go/chronik/internal/ui/kafkaenv"
 )
 
 // serverFlags is the command line of a server.
@@ -22,6 +23,7 @@ type serverFlags struct {
 	cfg            *config.Node
 	fs             *pflag.FlagSet
 	version, check bool
+	container      *kafkaenv.Container
 }
 
 const flagsHelp = "(--help lists the flags)"
@@ -63,6 +65,8 @@ func parseServer(args []string, stderr io.Writer) (f serverFlags, err error) {
 	for _, w := range wrong {
 		f.cfg.Reject(w.flag, w.text)
 	}
+	hostname, _ := os.Hostname() // Without one, Validate asks for an advertised address.
+	f.container = &kafkaenv.Container{Environ: os.Environ(), Hostname: hostname}
 	return f, nil
 }
 
@@ -86,7 +90,7 @@ func without(args []string, unknown *pflag.NotExistError) (rest []string, found 
 // load completes the configuration from the environment and the file, and validates it. The notes
 // are for the log.
 func (f serverFlags) load(log *slog.Logger) (warnings, notes []string, err error) {
-	warnings, err = config.Load(f.cfg, f.fs, os.Environ(), os.ReadFile)
+	warnings, err = config.LoadWith(f.cfg, f.fs, os.Environ(), os.ReadFile, func() []string { return f.container.Configure(f.cfg) })
 	if err != nil {
 		return warnings, nil, f.cfg.Unread(err)
 	}

@@ -1,0 +1,170 @@
+// Package kafkaenv turns the variables of Apache's, Confluent's and Bitnami's Kafka images into a
+// node's settings (--kafka-env).
+//
+// The variables first become broker configs. Listeners, the quorum, security and the data directory
+// then take out the configs that they translate. A security config that is left stops the start.
+package kafkaenv
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// Container is the place in which a node runs.
+type Container struct {
+	Environ  []string
+	Hostname string
+	// Root stands for / in the paths that Kafka's images fix. It is empty except in tests.
+	Root string
+
+	temp string // It holds converted certificates.
+}
+
+// Close removes the certificates that Configure has written. Call it when the node has stopped.
+func (c *Container) Close() error { return os.RemoveAll(c.temp) }
+
+// Configure completes a node's settings, as config.LoadWith asks. Chronik's own settings go first.
+// The node's Validate reports the problems. Neither they nor the warnings show a secret.
+func (c *Container) Configure(n *config.Node) (warnings []string) {
+	t := &translation{Container: c, node: n, env: map[string]string{}, origins: map[string]string{}}
+	t.readVariables()
+	listeners := t.readListeners()
+	t.joinQuorum(listeners)
+	t.admitUsers(listeners)
+	t.serve(listeners)
+	t.chooseDataDir()
+	t.judgeRest()
+	return t.warnings
+}
+
+type translation struct {
+	*Container
+	node     *config.Node
+	env      map[string]string // the variables that are not empty
+	origins  map[string]string // the variable of each config
+	bitnami  bool
+	warnings []string
+}
+
+func (t *translation) reject(format string, args ...any) {
+	t.node.Reject("kafka-env", fmt.Sprintf(format, args...))
+}
+
+func (t *translation) get(name string) string { return strings.TrimSpace(t.node.Kafka[name]) }
+
+// take returns a config, and hides it from the node.
+func (t *translation) take(name string) string {
+	value := t.get(name)
+	delete(t.node.Kafka, name)
+	return value
+}
+
+// origin returns the name by which the operator has given a config.
+func (t *translation) origin(name string) string { return cmp.Or(t.origins[name], name) }
+
+// variable returns the variable that would set a config.
+func (t *translation) variable(name string) string {
+	prefix := "KAFKA_"
+	if t.bitnami {
+		prefix = "KAFKA_CFG_"
+	}
+	return prefix + strings.ToUpper(strings.ReplaceAll(name, ".", "_"))
+}
+
+// existing returns the first of some paths of an image that exists, or "".
+func (t *translation) existing(paths ...string) string {
+	for _, path := range paths {
+		if _, err := os.Stat(filepath.Join(t.Root, path)); err == nil {
+			return filepath.Join(t.Root, path)
+		}
+	}
+	return ""
+}
+
+// inImage reports whether this is the image chronik:VERSION-kafka, whose defaults are those of Kafka's.
+func (t *translation) inImage() bool { return t.existing("/etc/chronik/launch") != "" }
+
+// readSecret returns the text of a file without its last line break.
+func (t *translation) readSecret(path, origin string) string {
+	raw, err := os.ReadFile(path)
+	if err != nil {
+		t.reject("%s: %v", origin, err)
+	}
+	return strings.TrimRight(string(raw), "\r\n")
+}
+
+// secret returns one of Bitnami's variables, for which NAME_FILE may name a file.
+func (t *translation) secret(variable string) string {
+	if path := t.env[variable+"_FILE"]; path != "" {
+		return t.readSecret(path, variable+"_FILE")
+	}
+	return t.env[variable]
+}
+
+// list splits a value at commas. Testcontainers for .NET ends its lists with one.
+func list(value string) []string {
+	return slices.DeleteFunc(config.SplitList(value), func(element string) bool { return element == "" })
+}
+
+var (
+	// noConfig matches the variables that an image's scripts read, and those that Kubernetes sets for a
+	// service named kafka.
+	noConfig = regexp.MustCompile(`^KAFKA_(OPTS|HOME|VERSION|PORT(_.*)?|SERVICE_.*|ENABLE_KRAFT|INITIAL_CONTROLLERS|` +
+		`TLS_(.*CLIENT_AUTH|TYPE|TRUSTSTORE_FILE)|CERTIFICATE_PASSWORD|CLIENT_LISTENER_NAME|` +
+		`(CLIENT|INTER_BROKER|CONTROLLER)_(USER|PASSWORD)S?)(_FILE)?$`)
+	// separators undoes the way in which the images spell a config's name.
+	separators = strings.NewReplacer("___", "-", "__", "_", "_", ".")
+)
+
+func (t *translation) readVariables() {
+	for _, entry := range t.Environ {
+		if variable, value, _ := strings.Cut(entry, "="); strings.TrimSpace(value) != "" {
+			t.env[variable] = value
+		}
+	}
+	t.bitnami = t.env["ALLOW_PLAINTEXT_LISTENER"] != ""
+	for _, variable := range slices.Sorted(maps.Keys(t.env)) {
+		rest, ok := strings.CutPrefix(variable, "KAFKA_")
+		if !ok || noConfig.MatchString(variable) || t.env["KAFKA_CFG_"+rest] != "" {
+			continue
+		}
+		rest, ofBitnami := strings.CutPrefix(rest, "CFG_")
+		t.bitnami = t.bitnami || ofBitnami
+		name := separators.Replace(strings.ToLower(rest))
+		t.origins[name] = variable
+		t.node.SuggestKafka(name, strings.TrimSpace(t.env[variable]), variable)
+	}
+	if t.get(config.AuthorizerClass) == "kafka.security.authorizer.AclAuthorizer" {
+		t.node.Kafka[config.AuthorizerClass] = config.StandardAuthorizer // ZooKeeper's authorizer has the same rules.
+	}
+}
+
+// judgeRest refuses the security configs that nothing has translated, and drops unknown ones, as Kafka does.
+func (t *translation) judgeRest() {
+	var unknown []string
+	if t.env["CLUSTER_ID"] != "" {
+		unknown = append(unknown, "CLUSTER_ID")
+	}
+	for _, name := range slices.Sorted(maps.Keys(t.node.Kafka)) {
+		switch _, known := config.Brokers.Lookup(name); {
+		case config.IsRefusedSecurity(name, t.get(name)):
+			t.reject("%s can't be honoured, so the node would be less protected than it says: remove it, "+
+				"and use passwords, certificates or KAFKA_SASL_OAUTHBEARER_JWKS_ENDPOINT_URL (docs/compose.md)", t.origin(name))
+			t.take(name)
+		case !known && t.origins[name] != "":
+			unknown = append(unknown, t.origin(name))
+			t.take(name)
+		}
+	}
+	if len(unknown) > 0 {
+		t.warnings = append(t.warnings, "these variables have no effect in Chronik: "+strings.Join(unknown, ", "))
+	}
+}

@@ -1,0 +1,142 @@
+package kafkaenv
+
+import (
+	"cmp"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// scramFile has the value of each --add-scram that the image's kafka-storage was given, one a line.
+const scramFile = "/etc/kafka/scram-users"
+
+// admitUsers sets the users and the mechanisms. Kafka has them for each listener, and a node for all,
+// so the listeners must agree.
+func (t *translation) admitUsers(all listeners) {
+	// Kafka's nodes log in to each other with these. joinQuorum has asked for certificates instead.
+	t.take("sasl.mechanism.inter.broker.protocol")
+	t.take("sasl.mechanism.controller.protocol")
+	t.takeOwn(all.controller, config.SASLMechanisms)
+	t.takeJAAS(all.controller)
+	general := jaasTokens(t.take("sasl.jaas.config"))
+
+	var users map[string]string
+	var mechanisms, first string
+	for _, l := range all.clients {
+		offered := t.mechanisms(l)
+		jaas := t.takeJAAS(l)
+		if !l.protocol.SASL() {
+			continue
+		}
+		admitted := t.usersOf(l, jaas, general)
+		if first == "" {
+			first = l.name
+			users = admitted
+			mechanisms = offered
+		} else if offered != mechanisms || !maps.Equal(admitted, users) {
+			t.reject("the listeners %s and %s differ in their users or SASL mechanisms, but here every user can log in on each: "+
+				"give both the same", first, l.name)
+		}
+	}
+	if first == "" {
+		return
+	}
+	if mechanisms != "" {
+		t.node.Kafka[config.SASLMechanisms] = mechanisms
+	}
+	t.declare(users, t.bitnamiUsers(), t.scramUsers())
+	otherWayIn := all.any(func(p config.Protocol) bool { return !p.SASL() })
+	if len(t.node.Users) == 0 && t.node.BootstrapUserFile == "" && t.get(config.OAuthKeys) == "" && (!otherWayIn || t.bitnami) {
+		t.reject("the listener %s asks for logins, but there is no user: set KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS, "+
+			"or CHRONIK_BOOTSTRAP_USER_FILE", first)
+	}
+}
+
+func (t *translation) declare(sources ...map[string]string) {
+	t.node.Users = map[string]string{}
+	for _, users := range sources {
+		maps.Copy(t.node.Users, users)
+	}
+	for _, name := range slices.Sorted(maps.Keys(t.node.Users)) {
+		if password := t.node.Users[name]; auth.CheckUserName(name) != nil || password == "" || strings.Contains(password, "${") {
+			t.reject("the user %q needs a valid name, and the password itself: ${…} is not replaced", name)
+		}
+	}
+}
+
+// mechanisms returns those of a listener, in order.
+func (t *translation) mechanisms(l listener) string {
+	value := cmp.Or(t.takeOwn(l, config.SASLMechanisms)[config.SASLMechanisms], t.get(config.SASLMechanisms))
+	if value == "" && t.bitnami {
+		value = "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512"
+	}
+	return strings.Join(slices.Sorted(slices.Values(list(value))), ",")
+}
+
+// takeJAAS returns the tokens of a listener's own configurations.
+func (t *translation) takeJAAS(l listener) (tokens []string) {
+	for _, mechanism := range []string{"plain", "scram.sha.256", "scram.sha.512", "oauthbearer"} {
+		name := mechanism + ".sasl.jaas.config"
+		tokens = append(tokens, jaasTokens(t.takeOwn(l, name)[name])...)
+	}
+	return tokens
+}
+
+var jaasFile = regexp.MustCompile(`-Djava\.security\.auth\.login\.config==?["']?(?:file:)?([^\s"']+)`)
+
+// usersOf returns the users in a listener's own JAAS configuration, or else in the file, or else in general.
+func (t *translation) usersOf(l listener, tokens, general []string) map[string]string {
+	path := t.existing("/opt/bitnami/kafka/config/kafka_jaas.conf", "/bitnami/kafka/config/kafka_jaas.conf")
+	if m := jaasFile.FindStringSubmatch(t.secret("KAFKA_OPTS")); m != nil {
+		path = m[1]
+	}
+	if len(tokens) == 0 && path != "" {
+		tokens = jaasSection(jaasTokens(t.readSecret(path, "KAFKA_OPTS")), strings.ToLower(l.name)+".KafkaServer", "KafkaServer")
+	}
+	if len(tokens) == 0 {
+		tokens = general
+	}
+	users, err := jaasUsers(tokens)
+	if err != nil {
+		t.reject("the JAAS configuration of the listener %s: %v", l.name, err)
+	}
+	return users
+}
+
+// bitnamiUsers does not create the image's default user, whose password is public.
+func (t *translation) bitnamiUsers() map[string]string {
+	separator := func(r rune) bool { return strings.ContainsRune(",; ", r) }
+	names := strings.FieldsFunc(t.secret("KAFKA_CLIENT_USERS"), separator)
+	passwords := strings.FieldsFunc(t.secret("KAFKA_CLIENT_PASSWORDS"), separator)
+	if len(names) != len(passwords) {
+		t.reject("KAFKA_CLIENT_PASSWORDS needs one password for each name in KAFKA_CLIENT_USERS")
+		return nil
+	}
+	users := map[string]string{}
+	for i, name := range names {
+		users[name] = passwords[i]
+	}
+	return users
+}
+
+var addScram = regexp.MustCompile(`^SCRAM-SHA-\d+=\[name="?([^,"]+)"?,(?:iterations=\d+,)?password="?([^,"]+)"?(?:,iterations=\d+)?\]$`)
+
+func (t *translation) scramUsers() map[string]string {
+	path := t.existing(scramFile)
+	if path == "" {
+		return nil
+	}
+	users := map[string]string{}
+	for line := range strings.Lines(t.readSecret(path, "--add-scram")) {
+		if m := addScram.FindStringSubmatch(strings.TrimSpace(line)); m != nil {
+			users[m[1]] = m[2]
+		} else {
+			t.reject("kafka-storage: write --add-scram as SCRAM-SHA-512=[name=NAME,password=PASSWORD]")
+		}
+	}
+	return users
+}
