@@ -24,11 +24,11 @@ import (
 const nobody = 65532
 
 // image writes an image for all platforms in one file: an OCI image layout in a tar, which podman,
-// skopeo and others read.
-func (r *release) image(programs []program) error {
+// skopeo and others read. suffix follows the version in its tag.
+func (r *release) image(programs []program, suffix string, build func(program) (v1.Image, error)) error {
 	var index v1.ImageIndex = empty.Index
 	for _, p := range programs {
-		img, err := r.platformImage(p)
+		img, err := build(p)
 		if err != nil {
 			return err
 		}
@@ -45,8 +45,8 @@ func (r *release) image(programs []program) error {
 	}
 	// podman and skopeo take the first name, containerd and Docker the second.
 	if err := l.AppendIndex(index, layout.WithAnnotations(map[string]string{
-		"org.opencontainers.image.ref.name": r.version,
-		"io.containerd.image.name":          "docker.io/library/chronik:" + r.version,
+		"org.opencontainers.image.ref.name": r.version + suffix,
+		"io.containerd.image.name":          "docker.io/library/chronik:" + r.version + suffix,
 	})); err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (r *release) image(programs []program) error {
 	if err := writeTar(&b, r.time, files); err != nil {
 		return err
 	}
-	return r.write("chronik-image.tar", b.Bytes())
+	return r.write("chronik"+suffix+"-image.tar", b.Bytes())
 }
 
 func (r *release) platformImage(p program) (v1.Image, error) {
@@ -72,8 +72,8 @@ func (r *release) platformImage(p program) (v1.Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	var content bytes.Buffer
-	if err := writeTar(&content, r.time, []file{
+	base := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
+	img, err := r.withLayer(base, []file{
 		{name: "data", mode: 0o750, owner: nobody},
 		{name: "etc", mode: 0o755},
 		{name: "etc/group", mode: 0o644, data: fmt.Appendf(nil, "root:x:0:\nchronik:x:%d:\n", nobody)},
@@ -92,16 +92,7 @@ func (r *release) platformImage(p program) (v1.Image, error) {
 		{name: "usr/share/doc/chronik", mode: 0o755},
 		{name: "usr/share/doc/chronik/LICENSE", mode: 0o644, data: licence},
 		{name: "usr/share/doc/chronik/" + licencesFile, mode: 0o644, data: p.licences},
-	}); err != nil {
-		return nil, err
-	}
-	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(content.Bytes())), nil },
-		tarball.WithMediaType(types.OCILayer))
-	if err != nil {
-		return nil, err
-	}
-	base := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
-	img, err := mutate.Append(base, mutate.Addendum{Layer: layer, History: v1.History{Created: v1.Time{Time: r.time}, CreatedBy: "make release"}})
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -134,4 +125,17 @@ func (r *release) platformImage(p program) (v1.Image, error) {
 		},
 	}
 	return mutate.ConfigFile(img, config)
+}
+
+func (r *release) withLayer(base v1.Image, files []file) (v1.Image, error) {
+	var content bytes.Buffer
+	if err := writeTar(&content, r.time, files); err != nil {
+		return nil, err
+	}
+	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(content.Bytes())), nil },
+		tarball.WithMediaType(types.OCILayer))
+	if err != nil {
+		return nil, err
+	}
+	return mutate.Append(base, mutate.Addendum{Layer: layer, History: v1.History{Created: v1.Time{Time: r.time}, CreatedBy: "make release"}})
 }

@@ -21,10 +21,10 @@ const licencesFile = "THIRD-PARTY-LICENSES"
 var licenceName = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|patents)([.-].*)?$`)
 
 // licences returns the licences of Go's standard library and of each module that has a package in
-// the program. env has the platform's variables.
-func (r *release) licences(env []string) ([]byte, error) {
-	cmd := exec.Command("go", "list", "-deps", "-f", `{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}}|{{.Dir}}|{{$.Dir}}{{end}}{{end}}`, "./cmd/chronik")
-	cmd.Dir, cmd.Env = r.source, env
+// the program in dir. env has the platform's variables.
+func (r *release) licences(dir string, env []string) ([]byte, error) {
+	cmd := exec.Command("go", "list", "-deps", "-f", `{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}}|{{.Dir}}|{{$.Dir}}{{end}}{{end}}`)
+	cmd.Dir, cmd.Env = dir, env
 	list, err := outputOf(cmd)
 	if err != nil {
 		return nil, err

@@ -1,5 +1,5 @@
 // Command release builds everything that a release consists of: programs, packages for Debian and
-// Fedora, a container image and a Helm chart. It builds a commit, not the working tree, and the
+// Fedora, container images and a Helm chart. It builds a commit, not the working tree, and the
 // same commit gives the same bytes with the same version of Go.
 package main
 
@@ -36,6 +36,11 @@ type program struct {
 	os, arch string
 	binary   []byte
 	licences []byte // of its third-party code
+}
+
+// buildEnv returns the variables with which Go builds for the platform.
+func (p program) buildEnv() []string {
+	return append(os.Environ(), "GOOS="+p.os, "GOARCH="+p.arch, "CGO_ENABLED=0", "GOFLAGS=", "GOWORK=off", "GOEXPERIMENT=", "GOAMD64=v1", "GOARM64=v8.0")
 }
 
 func main() {
@@ -87,7 +92,7 @@ func run(out string, wanted []string) error {
 		}
 	}
 	if len(linux) > 0 {
-		if err := r.image(linux); err != nil {
+		if err := errors.Join(r.image(linux, "", r.platformImage), r.image(linux, "-kafka", r.kafkaImage)); err != nil {
 			return fmt.Errorf("image: %w", err)
 		}
 	}
@@ -135,7 +140,7 @@ func (r *release) build(platform, file string) (program, error) {
 	p.os, p.arch, _ = strings.Cut(platform, "/")
 	cmd := exec.Command("go", "build", "-buildvcs=true", "-trimpath", "-ldflags=-s -w", "-o", file, "./cmd/chronik")
 	cmd.Dir = r.source
-	cmd.Env = append(os.Environ(), "GOOS="+p.os, "GOARCH="+p.arch, "CGO_ENABLED=0", "GOFLAGS=", "GOWORK=off", "GOEXPERIMENT=", "GOAMD64=v1", "GOARM64=v8.0")
+	cmd.Env = p.buildEnv()
 	if _, err := outputOf(cmd); err != nil {
 		return p, err
 	}
@@ -158,7 +163,7 @@ func (r *release) build(platform, file string) (program, error) {
 	if r.version, err = releaseVersion(info.Main.Version, strings.TrimSpace(string(next))); err != nil {
 		return p, err
 	}
-	if p.licences, err = r.licences(cmd.Env); err != nil {
+	if p.licences, err = r.licences(filepath.Join(r.source, "cmd", "chronik"), cmd.Env); err != nil {
 		return p, err
 	}
 	p.binary, err = os.ReadFile(file)

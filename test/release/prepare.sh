@@ -5,7 +5,7 @@ set -euo pipefail
 helm=v4.3.2
 
 missing=()
-for tool in skopeo:skopeo unshare:util-linux ip:iproute2 adduser:adduser systemd-analyze:systemd rpm:rpm; do
+for tool in skopeo:skopeo jq:jq unshare:util-linux ip:iproute2 adduser:adduser systemd-analyze:systemd rpm:rpm; do
   command -v "${tool%%:*}" >/dev/null || missing+=("${tool##*:}")
 done
 if [ "${#missing[@]}" != 0 ]; then

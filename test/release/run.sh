@@ -49,6 +49,8 @@ if [ "$(id -u)" = 0 ]; then
   bash $check/apart.sh $check/rpm.sh "$dist/chronik_amd64.rpm"
   say "the image"
   bash $check/apart.sh $check/image.sh "$dist/chronik-image.tar"
+  say "the image in place of Kafka's"
+  bash $check/apart.sh $check/kafka-image.sh "$dist/chronik-kafka-image.tar"
 else
   say "LEFT OUT, because only root can install them: the packages and the image"
 fi

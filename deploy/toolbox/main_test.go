@@ -1,0 +1,60 @@
+//go:build unix
+
+package main
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestMain(m *testing.M) {
+	if commands[filepath.Base(os.Args[0])] != nil {
+		main()
+		os.Exit(0)
+	}
+	m.Run()
+}
+
+func TestScripts(t *testing.T) {
+	bin := t.TempDir()
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name := range commands {
+		if err := os.Symlink(self, filepath.Join(bin, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	for _, c := range [][2]string{
+		{`seq 12 | grep '^1\|9' | grep -vx 10 | tail -n 3 | head -2`, "9 11"},
+		{`echo 'A.b c' | grep -iwF a.B | cut -d' ' -f2; seq 3 | wc -l; echo a | grep -q b || echo none`, "c 3 none"},
+		{`seq 9 11 >f; sed -i '/9/d' f; sed 's|1|x|' f; sed 's/1/y/g' <f; sed 1p f || echo refused`, "x0 x1 y0 yy refused"},
+		{`mkdir -p a/b; touch a/b/s; echo 'echo $X' >>a/b/s; chmod +x a/b/s; X=1 a/b/s; env X=2 sh a/b/s`, "1 2"},
+		{`bash -euo pipefail -c 'echo $0 $1; false | cat; echo on' a b; echo $?`, "a b 1"},
+		{`timeout 0.1 sh -c 'sleep infinity & wait'; echo $?; timeout 1m sh -c 'exit 3'; echo $?`, "124 3"},
+		{`export PORT=$$; exec sh -c 'test $PORT = $$ && echo replaced'`, "replaced"},
+		{`set -e; trap 'echo no' TERM; trap 'echo end' INT EXIT; sleep 0 & wait $!`, "end"},
+		{`nc -vz -w 9 127.0.0.1 $PORT && </dev/tcp/127.0.0.1/$PORT && echo >/dev/tcp/127.0.0.1/$PORT && echo open`, "open"},
+		{`exec 6<>/dev/tcp/127.0.0.1/$PORT && exec 6>&- && echo open`, "open"},
+		{`nc -z 127.0.0.1 99999 || </dev/tcp/127.0.0.1/99999 || exec 3<>/dev/tcp/127.0.0.1/99999 || echo closed`, "closed"},
+	} {
+		cmd := exec.Command(filepath.Join(bin, "sh"), "-c", c[0])
+		cmd.Dir = t.TempDir()
+		cmd.Env = []string{"PATH=" + bin, fmt.Sprint("PORT=", listener.Addr().(*net.TCPAddr).Port)}
+		out, err := cmd.Output()
+		if got := strings.Join(strings.Fields(string(out)), " "); err != nil || got != c[1] {
+			t.Errorf("%s: got %q, want %q: %v", c[0], got, c[1], err)
+		}
+	}
+}
