@@ -105,6 +105,10 @@ func (q *queue) assemble(work func(*kgo.Client, kgo.Fetches), opts ...kgo.Opt) e
 // drain measures how fast members work off -preload MB, for -duration at most. It ends after nine
 // tenths, so that no partition runs empty.
 func (q *queue) drain() error {
+	return q.drainAfter(func(bytes int64) (int64, error) { return q.fill(q.ctx, q.name, bytes) })
+}
+
+func (q *queue) drainAfter(fill func(bytes int64) (records int64, err error)) error {
 	var got atomic.Int64
 	filled, begin := context.WithCancel(q.ctx)
 	defer begin()
@@ -121,7 +125,7 @@ func (q *queue) drain() error {
 	if err != nil {
 		return err
 	}
-	total, err := q.fill(q.ctx, q.name, int64(max(q.preload, 1))*1e6)
+	total, err := fill(int64(max(q.preload, 1)) * 1e6)
 	if err != nil {
 		return err
 	}

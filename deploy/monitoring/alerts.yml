@@ -230,8 +230,9 @@ groups:
             partition.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikgroupfallsbehind
       # The sum comes first, because a partition's lag goes to another node with its leadership.
+      # Jobs that wait for their time do not count. Nodes of 0.4.0 have no such series.
       - alert: ChronikQueueGrows
-        expr: sum by (job, group, topic) (chronik_share_lag_records) > 1000 and delta(sum by (job, group, topic) (chronik_share_lag_records)[15m:]) > 0
+        expr: sum by (job, group, topic) (chronik_share_lag_records - chronik_share_scheduled_records or chronik_share_lag_records) > 1000 and delta(sum by (job, group, topic) (chronik_share_lag_records - chronik_share_scheduled_records or chronik_share_lag_records)[15m:]) > 0
         for: 15m
         labels:
           severity: warning
@@ -250,6 +251,16 @@ groups:
           description: >-
             More workers do not help. chronik group describe names the partitions and the remedy.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikqueueatlimit
+      - alert: ChronikQueueLosesJobs
+        expr: sum by (job, group, topic) (chronik_share_expiring_partitions) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Retention will soon delete jobs of {{ $labels.topic }} that share group {{ $labels.group }} has not finished'
+          description: >-
+            chronik group describe names the partitions, and the config that deletes them.
+          runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikqueuelosesjobs
       - alert: ChronikDeadLettersWait
         expr: chronik_share_dead_letters_waiting > 0
         for: 10m

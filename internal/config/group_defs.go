@@ -21,7 +21,7 @@ func groupDefs() []*Def {
 		{Name: ShareRedeliveryDelay, Type: Int, Default: "0", Min: 0, Max: 3_600_000, Extra: true,
 			Doc: "How long a share group holds back a record that was released or whose lock has expired, in milliseconds. The time doubles with each delivery, up to an hour."},
 	}
-	defs = slices.Concat(defs, shareDefs("group"), streamsDefs("group"))
+	defs = slices.Concat(defs, jobDefs(), shareDefs("group"), streamsDefs("group"))
 	return append(defs, inertDefs("group", defs)...)
 }
 

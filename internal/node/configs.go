@@ -14,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/kafka/sharefetch"
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
@@ -72,6 +73,11 @@ func (c *configs) topic(name string) partition.TopicConfig {
 		v.Segment.RetentionAge, v.Tiering.Local.Age = -1, -1
 	}
 	return v
+}
+
+// shareNeeds implements partition.ManagerConfig.ShareNeeds.
+func (c *configs) shareNeeds(group, topic string) partition.ShareNeeds {
+	return sharefetch.Needs(c.source.Image().GroupConfigs.At(group), topic)
 }
 
 // current reports whether the image keeps up with the decisions that this node has heard of.
@@ -165,6 +171,7 @@ func (c *Core) partitionLimits() partition.Limits {
 	// retention by a whole round.
 	return partition.Limits{
 		MaintenanceInterval: interval, RetentionInterval: max(check-interval/2, 0), ProducerBytes: c.cfg.Limits.ProducerMemory,
+		AgendaBytes: c.cfg.Limits.MemoryLimit / 16,
 	}
 }
 

@@ -16,6 +16,8 @@ type queueFigures struct {
 	group, topic string
 	lag, locks   int64
 	limited      map[share.Limit]int // partitions
+	waiting      share.Waiting
+	atRisk       int // partitions
 }
 
 // findQueues returns the figures of all pairs of a share group and a topic, the longest queue
@@ -36,6 +38,12 @@ func (c *Core) findQueues() (all []*queueFigures) {
 				known[key], all = f, append(all, f)
 			}
 			f.lag, f.locks = f.lag+at.Lag, f.locks+locks
+			waiting := p.Shares().Waiting(id)
+			f.waiting.Time += waiting.Time
+			f.waiting.Key += waiting.Key
+			if p.Shares().Risk(id) != share.NoRisk {
+				f.atRisk++
+			}
 			if limit := c.broker.Shares().Limit(p, id); limit != share.NoLimit {
 				f.limited[limit]++
 			}
@@ -82,7 +90,7 @@ func (c *Core) registerShareLimits(reg prometheus.Registerer, queues func() []*q
 		}
 	}}
 	l.add(prometheus.GaugeValue, "share_limited_partitions", "Partitions led here in which a limit keeps records from a share group: "+
-		"locks, retries, letters, memory, groups or sessions. There is a series only while that lasts. "+
+		"locks, retries, letters, memory, groups, sessions, waiting, decoding or failover. There is a series only while that lasts. "+
 		"The group is empty for the limit groups, and beyond 1000 series.", "group", "topic", "limit")
 	reg.MustRegister(l)
 }
@@ -97,13 +105,17 @@ func (c *Core) registerShares(reg prometheus.Registerer) {
 		all := queues()
 		for _, f := range all[:min(len(all), maxLags)] {
 			if len(f.group) <= maxLabel && utf8.ValidString(f.group) {
-				emit([]string{f.group, f.topic}, float64(f.lag), float64(f.locks))
+				emit([]string{f.group, f.topic}, float64(f.lag), float64(f.locks),
+					float64(f.waiting.Time), float64(f.waiting.Key), float64(f.atRisk))
 			}
 		}
 	}}
 	l.add(prometheus.GaugeValue, "share_lag_records", "Records that a share group has yet to finish, in the partitions of a topic that are led here. "+
 		"Add up the nodes. At most 1000 pairs of a group and a topic have series, those with the most.", "group", "topic")
 	l.add(prometheus.GaugeValue, "share_locked_records", "Records that the members of a share group hold, in the partitions of a topic that are led here.", "group", "topic")
+	l.add(prometheus.GaugeValue, "share_scheduled_records", "Those of a share group's unfinished records that wait for their time, as far as the leaders here have read ahead.", "group", "topic")
+	l.add(prometheus.GaugeValue, "share_blocked_records", "Those of a share group's unfinished records that are due, and wait for an earlier one with their key.", "group", "topic")
+	l.add(prometheus.GaugeValue, "share_expiring_partitions", "Partitions led here in which retention will soon remove unfinished records of a share group that orders, delays or keeps them.", "group", "topic")
 	reg.MustRegister(l)
 	c.registerShareLimits(reg, queues)
 

@@ -326,7 +326,14 @@ func TestShareConsumersFinishAllJobsThroughFailovers(t *testing.T) {
 			down = leaderOf(t, j.nodes, lost, 0)
 			down.stop()
 			// The old client would go on asking the stopped coordinator for the offsets.
-			j.c = client(t, slices.DeleteFunc(slices.Clone(j.nodes), func(n *testNode) bool { return n == down }))
+			others := slices.DeleteFunc(slices.Clone(j.nodes), func(n *testNode) bool { return n == down })
+			for _, n := range others {
+				j.await("a coordinator that runs", true, func() any {
+					leader, _ := n.core.Load().view.Leader(n.image().Topics.At(group.Topic).Partitions[0].Group)
+					return leader != down.cfg.ID()
+				})
+			}
+			j.c = client(t, others)
 		}
 		j.await("progress", slices.Repeat([]string{fmt.Sprint((round+1)*each, "+0")}, 3), j.progress)
 		if down != nil {

@@ -195,6 +195,9 @@ func (p *Partition) commitState(e *raftpb.Entry, batches []record.Header, c *com
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	st := &p.st
+	if e.Term != st.term {
+		p.shares.priorTerm = st.term
+	}
 	st.index, st.term = e.Index, e.Term
 	markers := p.entryMarkers
 	for i := range batches {

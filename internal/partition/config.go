@@ -5,6 +5,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/defaults"
 	"github.com/chronik-go/chronik/internal/partition/producers"
+	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/segment/seal"
 )
@@ -18,6 +19,8 @@ type Limits struct {
 	// ProducerBytes bounds the memory for the state of idempotent producers, of all partitions
 	// together. Beyond it Produce answers ErrTooManyProducers to new producers. Default 128 MiB.
 	ProducerBytes int64
+	// AgendaBytes and AgendaJobs are those of share.Budget. Defaults 256 MiB and share.AgendaJobs.
+	AgendaBytes, AgendaJobs int64
 	// ActiveProducers is how many idempotent producers a partition keeps in a map, for quick
 	// access. The others are in an archive. As long as the map holds more than QuietProducers,
 	// those that have sent nothing for a MaintenanceInterval go to the archive too. Defaults 8,192
@@ -68,6 +71,8 @@ func (l *Limits) setDefaults() {
 	defaults.Set(&l.PartitionBytes, 128<<20)
 	defaults.Set(&l.NodeBytes, 512<<20)
 	defaults.Set(&l.ProducerBytes, 128<<20)
+	defaults.Set(&l.AgendaBytes, 256<<20)
+	defaults.Set(&l.AgendaJobs, share.AgendaJobs)
 	defaults.Set(&l.ActiveProducers, producers.DefaultMaxActive)
 	l.ActiveProducers = min(l.ActiveProducers, maxEncodedProducers)
 	defaults.Set(&l.QuietProducers, 512)

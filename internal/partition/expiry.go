@@ -4,6 +4,8 @@ import (
 	"math"
 	"sync/atomic"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/partition/share"
 )
 
 // Producers expire by the raft index of their last batch, which is the same on all replicas. The
@@ -137,9 +139,10 @@ func (a *aging) sweep() (again task) {
 // memoryStep is the change of the producers' memory after which ProducerMemory is called.
 const memoryStep = 4 << 20
 
-// tellMemory calls ProducerMemory if the memory of producers has changed enough. mu is held.
+// tellMemory calls ProducerMemory if the memory of producers and agendas has changed enough. mu is
+// held.
 func (m *Manager) tellMemory() {
-	now := m.stats.producerBytes.Load()
+	now := m.stats.producerBytes.Load() + m.stats.agendas.Used()
 	if d := now - m.toldMemory; m.cfg.ProducerMemory != nil && (d >= memoryStep || d <= -memoryStep) {
 		m.toldMemory = now
 		m.cfg.ProducerMemory(now)
@@ -195,7 +198,8 @@ type stats struct {
 	refused       atomic.Int64 // batches of new producers for which there was no memory
 	toldRefused   atomic.Int64 // when a refusal was logged last, in ms since 1970
 
-	shares ShareCounts
+	shares  ShareCounts
+	agendas share.Budget
 }
 
 // producerCount is the share of a partition's producers in the node's figures.

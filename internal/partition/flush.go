@@ -234,7 +234,11 @@ func (u *upkeep) retention(now time.Time, cfg *TopicConfig) (start int64) {
 		if l.State().Start > p.logStart.Load() {
 			return nil // The oldest records are in the bucket, where package tier looks after them.
 		}
-		start = min(segment.StartInOversized(l, l.RetentionStart(now, cfg.Segment), cfg.Segment), p.hw.Load())
+		start = p.shares.Retained(cfg.Retention(), func(r Retention) int64 {
+			under := cfg.Segment
+			under.RetentionAge = r.Age
+			return min(segment.StartInOversized(l, l.RetentionStart(now, under), under), p.hw.Load())
+		})
 		over := int64(0)
 		if cfg.Segment.RetentionBytes >= 0 {
 			over = l.Size() - cfg.Segment.RetentionBytes

@@ -93,8 +93,8 @@ type ManagerConfig struct {
 	FreeReserve func() bool
 	// OnFatal is called when a disk has failed, so that the node must stop. It must not block.
 	OnFatal func(error)
-	// ProducerMemory is told how much memory the state of idempotent producers takes, when that has
-	// changed much. It may be nil, and must not block.
+	// ProducerMemory is told how much memory the state of idempotent producers and the agendas of
+	// share groups take, when that has changed much. It may be nil, and must not block.
 	ProducerMemory func(bytes int64)
 	// Join asks the coordinator of a transactional id for the number of a producer's ongoing
 	// transaction, to which the partition must belong. done is called once, on any goroutine, also
@@ -103,6 +103,8 @@ type ManagerConfig struct {
 	// DeadRecords is told when a partition that is led here has records that wait for the dead
 	// letters of a share group. It may be nil, and must not block.
 	DeadRecords func(p *Partition, group string)
+	// ShareNeeds returns those of a group in a topic, by the present configs. It may be nil.
+	ShareNeeds func(group, topic string) ShareNeeds
 	// Bucket is nil for a node without one.
 	Bucket *Bucket
 	// Throttle bounds the traffic to replicas that catch up, and the traffic that this node's own
@@ -168,6 +170,8 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 		leaving:     make(map[uint64]bool),
 	}
 	m.slots = cfg.Limits.Staging
+	m.stats.agendas.Bytes = cfg.Limits.AgendaBytes
+	m.stats.agendas.Jobs = cfg.Limits.AgendaJobs
 	m.cond.L = &m.mu
 	// A late answer to a session from before a restart must not match a new one.
 	m.sessions.Store(uint64(cfg.Clock.Now().UnixNano()))

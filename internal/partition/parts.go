@@ -70,6 +70,8 @@ func (p *Partition) Receive(env transport.Envelope, from multiraft.Peer) {
 		p.server.Receive(env.Body, from)
 	case transport.KindProof:
 		p.prover.Receive(env.Body, from)
+	case transport.KindHandover:
+		p.shares.receive(env.Body)
 	case transport.KindDeltaChunk:
 		c, err := catchup.DecodeChunk(env.Body)
 		if err != nil { // it is asked for again when the retry timer fires

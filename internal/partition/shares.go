@@ -29,6 +29,9 @@ type Shares struct {
 	// Partition.mu guards the rest.
 	lead  *shareLead // nil until a share group needs this leader
 	after []func()   // are called by unlock
+	// priorTerm is the term of the applied entries before those of the latest term.
+	priorTerm uint64
+	received  *receivedHandover // may be nil
 }
 
 // shareLead is what a leader knows of share groups in one term.
@@ -41,6 +44,8 @@ type shareLead struct {
 	busy    bool // a command is under way, or waits for its next attempt
 	// proposed counts the commands, and applied is the number of the last one that was applied.
 	proposed, applied uint64
+	doubt             share.Doubt
+	inherited         bool // the predecessor's handover has come
 }
 
 type shareQueue struct {
@@ -53,6 +58,7 @@ type shareQueue struct {
 	coming  *objformat.Coming // the last download for which its records have waited, or nil
 	// The sizes of the last batch that was read, and of each of its records.
 	batchBytes, recordBytes int64
+	unsent                  []*unsentLocks // only with an agenda
 }
 
 // shareChange is an operation that waits for a command.
@@ -120,6 +126,9 @@ func (s *Shares) follow() {
 	if term == 0 {
 		return
 	}
+	if !s.p.st.shares.Empty() {
+		_, _ = s.leading() // The wait for a failed leader's locks begins now.
+	}
 	waiting, _ := s.p.st.shares.Waiting()
 	for _, id := range waiting {
 		s.reportDead(s.p.st.shares.Dead(id, 1))
@@ -132,6 +141,7 @@ func (s *Shares) dropEnded() {
 	if l == nil || l.term == s.p.leading.Load() {
 		return
 	}
+	s.handOver(l)
 	for _, id := range slices.Sorted(maps.Keys(l.queues)) {
 		s.dropQueue(id)
 	}
@@ -167,6 +177,10 @@ func (s *Shares) leading() (*shareLead, error) {
 		return nil, multiraft.ErrNotLeader
 	}
 	s.lead = &shareLead{term: term, began: s.p.m.cfg.Clock.Now(), queues: map[string]*shareQueue{}}
+	if !s.p.st.shares.Empty() {
+		s.lead.doubt.Below = s.p.st.end
+		s.inherit(s.lead)
+	}
 	return s.lead, nil
 }
 
@@ -176,18 +190,38 @@ func (s *Shares) queue(m *ShareMember) (*shareQueue, error) {
 	if err != nil {
 		return nil, err
 	}
-	q := l.queues[m.Group]
-	if q == nil {
-		q = &shareQueue{lead: l, group: m.Group, batchBytes: 64 << 10}
-		if q.Queue, err = share.NewQueue(&s.p.st.shares, m.Group); err != nil {
-			return nil, err
-		}
-		l.queues[m.Group] = q
+	q, err := s.openQueue(l, m.Group, m.Settings)
+	if err != nil {
+		return nil, err
 	}
 	if q.Configure(m.Settings, s.now(l)) {
 		s.changed(q, nil)
 	}
+	s.advance(q)
 	return q, nil
+}
+
+// openQueue returns a group's queue. A new one gets the given settings.
+func (s *Shares) openQueue(l *shareLead, group string, set share.Settings) (*shareQueue, error) {
+	if q := l.queues[group]; q != nil {
+		return q, nil
+	}
+	queue, err := share.NewQueue(&s.p.st.shares, group)
+	if err != nil {
+		return nil, err
+	}
+	queue.Budget = &s.p.m.stats.agendas
+	queue.Configure(set, s.now(l))
+	queue.SetDoubt(l.doubt, s.now(l))
+	l.queues[group] = &shareQueue{Queue: queue, lead: l, group: group, batchBytes: 64 << 10}
+	return l.queues[group], nil
+}
+
+// advance brings a queue's agenda up to date, if it has one.
+func (s *Shares) advance(q *shareQueue) {
+	if q.Settings.Any() {
+		q.Advance(s.p.m.cfg.Clock.Now().UnixMilli(), s.p.st.start)
+	}
 }
 
 // serves reports whether a queue that was found under an earlier lock is still in use.
@@ -201,8 +235,18 @@ func (s *Shares) changed(q *shareQueue, done func(error)) {
 	} else {
 		s.answer(done, nil)
 	}
+	s.advance(q)
 	s.wake(q)
+	s.setTimer(q)
+}
+
+// setTimer lets the queue change when a lock or a delay ends, or a job is due for a waiting fetch.
+func (s *Shares) setTimer(q *shareQueue) {
+	l := q.lead
 	due := q.Due()
+	if wait, ok := q.UntilNextJob(); ok && len(q.waiters) > 0 && (due == 0 || s.now(l)+wait < due) {
+		due = s.now(l) + wait
+	}
 	if due == 0 || q.due != 0 && q.due <= due {
 		return
 	}
@@ -277,7 +321,11 @@ func (s *Shares) apply() {
 		if s.p.st.shares.Apply(&ops[i]); s.lead == nil {
 			continue
 		}
-		if q := s.lead.queues[ops[i].Group]; q != nil && !q.Valid() {
+		switch q := s.lead.queues[ops[i].Group]; {
+		case q == nil:
+		case q.Valid():
+			q.Settled(&ops[i])
+		default:
 			s.dropQueue(ops[i].Group)
 		}
 	}
@@ -307,7 +355,7 @@ func (s *Shares) Acknowledge(m *ShareMember, acks []share.Ack, release bool, don
 	defer s.unlock()
 	q, err := s.queue(m)
 	if err == nil && m.Strict && !q.LockedBy(m.ID, acks) {
-		err = share.ErrNotLocked
+		err = s.refusal(q, share.ErrNotLocked)
 	}
 	if err != nil {
 		s.answer(done, err)
@@ -315,7 +363,7 @@ func (s *Shares) Acknowledge(m *ShareMember, acks []share.Ack, release bool, don
 	}
 	var tally share.Tally
 	if err := q.Acknowledge(m.ID, m.Via, acks, s.now(q.lead), &tally); err != nil {
-		s.answer(done, err)
+		s.answer(done, s.refusal(q, err))
 		done = nil
 	}
 	for t, n := range tally {
@@ -377,7 +425,20 @@ func (s *Shares) Limit(group string) share.Limit {
 	defer s.p.mu.Unlock()
 	if s.lead != nil && s.lead.queues[group] != nil {
 		q := s.lead.queues[group]
+		s.advance(q)
 		return q.Limit(s.p.Readable(q.Settings.Committed))
 	}
 	return s.p.st.shares.Limit(group)
+}
+
+// Waiting counts a group's jobs that wait for their time or key, as far as this leader has read ahead.
+func (s *Shares) Waiting(group string) share.Waiting {
+	s.p.mu.Lock()
+	defer s.p.mu.Unlock()
+	if s.lead == nil || s.lead.queues[group] == nil {
+		return share.Waiting{}
+	}
+	q := s.lead.queues[group]
+	s.advance(q)
+	return q.Waiting()
 }

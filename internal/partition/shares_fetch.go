@@ -39,6 +39,7 @@ type Delivery struct {
 
 	member string
 	queue  *shareQueue
+	unsent *unsentLocks // nil unless the group has an agenda
 }
 
 // maxShareReads bounds the reads of one fetch in a partition whose available records lie apart.
@@ -54,16 +55,11 @@ func (s *Shares) Lock(m *ShareMember, t *share.Take, maxBytes int, w *Waiter) (D
 	if err != nil {
 		return Delivery{}, err
 	}
+	if m.Settings.Any() {
+		return s.lockJobs(q, t, maxBytes, w)
+	}
 	d, end := Delivery{member: m.ID, queue: q}, s.p.Readable(m.Settings.Committed)
-	n := int64(len(q.waiters))
-	if !slices.Contains(q.waiters, w) {
-		n++
-	}
-	if n > 1 {
-		if ready := q.Ready(end, n*t.Most); ready > 0 {
-			t.Most = min(t.Most, t.Taken+(ready+n-1)/n)
-		}
-	}
+	q.divide(t, end, w)
 	for from, reads := int64(0), 0; reads < maxShareReads && (t.Taken == 0 || len(d.Records) < maxBytes); reads++ {
 		q.Skip(0, s.p.st.start) // A group may have been set to an offset below the log start.
 		at, ok := q.Reserve(t, from, end)
@@ -103,6 +99,25 @@ func (s *Shares) Lock(m *ShareMember, t *share.Take, maxBytes int, w *Waiter) (D
 	return d, err
 }
 
+// divide lowers what t takes to its part of the ready records, if other fetches than w wait.
+func (q *shareQueue) divide(t *share.Take, end int64, w *Waiter) {
+	n := int64(len(q.waiters))
+	if !slices.Contains(q.waiters, w) {
+		n++
+	}
+	if n > 1 {
+		if ready := q.Ready(end, n*t.Most); ready > 0 {
+			t.Most = min(t.Most, t.Taken+(ready+n-1)/n)
+		}
+	}
+}
+
+// noteSizes remembers the sizes of a batch and its records, for the next read.
+func (q *shareQueue) noteSizes(h *record.Header) {
+	q.batchBytes = int64(h.Size())
+	q.recordBytes = q.batchBytes/(int64(h.LastOffsetDelta)+1) + 1
+}
+
 // add locks records of the batches that were read from an offset on, and keeps the batches that
 // have any. It returns the offset after the last batch that it has looked at.
 func (d *Delivery) add(t *share.Take, from int64, res *FetchResult, now time.Duration) int64 {
@@ -121,7 +136,7 @@ func (d *Delivery) add(t *share.Take, from int64, res *FetchResult, now time.Dur
 		} else {
 			q.Skip(from, h.BaseOffset)
 			d.Locked = q.Lock(t, h.BaseOffset, end, now, d.Locked)
-			q.batchBytes, q.recordBytes = int64(len(batch)), int64(len(batch))/(end-h.BaseOffset)+1
+			q.noteSizes(&h)
 		}
 		if t.Taken > taken {
 			d.Records = append(d.Records, batch...)
@@ -144,8 +159,19 @@ func wasAborted(h *record.Header, res *FetchResult) bool {
 // in the term of the delivery. Otherwise a deposed leader could deliver records that its successor
 // has seen accepted. The commit of the fetch's own acks proves it, and so does that of the records
 // for which it has waited. Only without these a quorum is asked.
+//
+// A group with an agenda always asks: a successor waits out only locks from before its election.
 func (s *Shares) Confirm(d *Delivery, since ShareTicket, done func(error)) {
 	l := d.queue.lead
+	if d.unsent != nil {
+		s.p.Barrier(func(err error) {
+			if err == nil {
+				err = s.confirmJobs(d)
+			}
+			done(err)
+		})
+		return
+	}
 	s.lock()
 	proven := l == s.lead && l == since.lead && (l.applied > since.proposed || s.p.st.term == l.term && s.p.st.end > since.end)
 	s.unlock()
@@ -154,6 +180,17 @@ func (s *Shares) Confirm(d *Delivery, since ShareTicket, done func(error)) {
 		return
 	}
 	s.p.Barrier(func(err error) { done(cmp.Or(err, s.p.stillLeads(l.term))) })
+}
+
+// confirmJobs makes a delivery's locks part of a handover, unless the term has ended.
+func (s *Shares) confirmJobs(d *Delivery) error {
+	s.lock()
+	defer s.unlock()
+	if s.dropEnded(); !s.serves(d.queue) {
+		return multiraft.ErrNotLeader
+	}
+	d.queue.forget(d.unsent)
+	return nil
 }
 
 // Sent counts a delivery that goes to its member.
@@ -168,10 +205,17 @@ func (s *Shares) Sent(d *Delivery) {
 func (s *Shares) Withdraw(d *Delivery) {
 	s.lock()
 	defer s.unlock()
-	if q := d.queue; s.serves(q) {
-		q.Unlock(d.member, d.Locked)
-		s.changed(q, nil)
+	q := d.queue
+	if !s.serves(q) {
+		return
 	}
+	if d.unsent != nil {
+		q.takeBack(d.unsent, d.Locked)
+		q.forget(d.unsent)
+	} else {
+		q.Unlock(d.member, d.Locked)
+	}
+	s.changed(q, nil)
 }
 
 // Watch lets w fire when it is its turn to lock records, or when the leadership or the group ends.
@@ -193,8 +237,11 @@ func (s *Shares) Watch(m *ShareMember, w *Waiter) time.Duration {
 		s.setWaiters(q, append(q.waiters, w))
 	}
 	s.wake(q)
-	if age, ok := q.Blocks(m.ID, s.now(q.lead)); ok {
-		return max(age, time.Millisecond)
+	if m.Settings.Any() {
+		s.setTimer(q)
+	}
+	if wait, ok := q.Blocks(m.ID, s.now(q.lead)); ok {
+		return max(wait, time.Millisecond)
 	}
 	return math.MaxInt64
 }
@@ -228,7 +275,8 @@ func (s *Shares) wake(q *shareQueue) {
 		q.coming.Notify(q.waiters[0].c)
 		return
 	}
-	if len(q.waiters) > 0 && q.Ready(s.p.Readable(q.Settings.Committed), 1) > 0 {
+	end := s.p.Readable(q.Settings.Committed)
+	if len(q.waiters) > 0 && (q.Ready(end, 1) > 0 || q.CanRead(end)) {
 		q.waiters[0].fire()
 	}
 }

@@ -88,6 +88,25 @@ func (r Retention) Start(l *segment.Log, now time.Time) int64 {
 	return segment.Uploads{Log: l}.RecentStart(now, segment.Config{RetentionBytes: r.Bytes, RetentionAge: r.Age})
 }
 
+// InBucket returns the arguments of objformat.View.Retained. The bytes that are not in the bucket yet
+// count towards the size.
+func (r Retention) InBucket(now time.Time, onlyLocalBytes int64) (since, bytes int64) {
+	since = math.MinInt64
+	if r.Age >= 0 {
+		since = now.UnixMilli() - r.Age.Milliseconds()
+	}
+	bytes = math.MaxInt64
+	if r.Bytes >= 0 {
+		bytes = r.Bytes - onlyLocalBytes
+	}
+	return since, bytes
+}
+
+// Retention returns retention.bytes and retention.ms.
+func (c *TopicConfig) Retention() Retention {
+	return Retention{Bytes: c.Segment.RetentionBytes, Age: c.Segment.RetentionAge}
+}
+
 // tieredSegment is the largest segment of a tiered topic. A file goes only as a whole.
 const tieredSegment = 64 << 20
 
@@ -105,7 +124,7 @@ func (c *TopicConfig) setTiering(v config.Values) {
 		}
 		return outer
 	}
-	local := retention("local.retention", -2, Retention{c.Segment.RetentionBytes, c.Segment.RetentionAge})
+	local := retention("local.retention", -2, c.Retention())
 	c.Tiering = Tiering{Enabled: true, Paused: v.Bool("remote.log.copy.disable"), Offloads: !c.Compaction.Enabled, Local: local, Lag: retention("remote.copy.lag", -1, local)}
 	if c.Tiering.Offloads {
 		c.Segment.SegmentBytes = min(c.Segment.SegmentBytes, tieredSegment)
@@ -193,6 +212,9 @@ func newSegmentConfig(v config.Values) segment.Config {
 		SegmentJitter:  v.Duration("segment.jitter.ms"),
 		RetentionBytes: v.Int("retention.bytes"),
 		RetentionAge:   v.Duration("retention.ms"),
+	}
+	if ahead := v.Duration("message.timestamp.after.max.ms"); ahead < math.MaxInt64 { // Without a bound, nobody has chosen one.
+		c.Scheduled = ahead
 	}
 	if override := v.Int("internal.segment.bytes"); override > 0 {
 		c.SegmentBytes = override

@@ -22,6 +22,9 @@ func (w *world) finish() {
 	w.LastWrites()
 	w.FinishGroups()
 	w.FinishTransactions()
+	if w.jobs != nil {
+		w.jobs.Finish()
+	}
 	if w.shares != nil {
 		w.shares.Finish()
 	}

@@ -23,3 +23,17 @@ func (w *world) startShares(r *rand.Rand) {
 	}
 	w.shares = clients.NewShareLoad(w.Load, r)
 }
+
+// firstJobSeed is the lowest seed with ordered and delayed jobs. The later seeds with a bucket have them,
+// unless they are busy ones: all up to the end of the tieredSeeds, and then every other one.
+const firstJobSeed = 1_500_000
+
+func hasJobs(o Options) bool {
+	return isTiered(o) && o.Seed >= firstJobSeed && (o.Seed < firstTieredSeed+tieredSeeds || o.Seed%8 == 0)
+}
+
+// startJobs is startShares with a second group, which gets its jobs by key and time.
+func (w *world) startJobs(r *rand.Rand) {
+	w.startShares(r)
+	w.jobs = clients.NewJobLoad(w.Load, r)
+}

@@ -13,10 +13,13 @@ import (
 )
 
 // queueTrial has a topic with three records and the share group "g", led by node 1 of three.
-type queueTrial struct{ trial }
+type queueTrial struct {
+	trial
+	rules share.Rules
+}
 
 func newQueueTrial(t *testing.T) queueTrial {
-	s := queueTrial{newTrial(t, 3)}
+	s := queueTrial{trial: newTrial(t, 3)}
 	s.w.Config.Current = true
 	s.must(s.Topic("t", 1, 3, ""))
 	s.lead(1, "t")
@@ -51,14 +54,14 @@ func (s queueTrial) create(group string) error {
 	return s.outcome(1, func(done func(error)) { s.on(1).Commit(creation(group), done) })
 }
 
-func sharer(id string) *partition.ShareMember {
-	return &partition.ShareMember{Group: "g", ID: id, Settings: share.Settings{LockDuration: 10 * time.Second, DeliveryLimit: 5, MaxLocks: 3}}
+func (s queueTrial) sharer(id string) *partition.ShareMember {
+	return &partition.ShareMember{Group: "g", ID: id, Settings: share.Settings{LockDuration: 10 * time.Second, DeliveryLimit: 5, MaxLocks: 3, Rules: s.rules}}
 }
 
 // takes locks records, which must be those that want lists as "first-last#count".
 func (s queueTrial) takes(node int32, id string, most int64, want string) *partition.Delivery {
 	s.t.Helper()
-	d, err := s.on(node).Lock(sharer(id), &share.Take{Member: id, Most: most, Exact: true}, 1<<20, nil)
+	d, err := s.on(node).Lock(s.sharer(id), &share.Take{Member: id, Most: most, Exact: true}, 1<<20, nil)
 	var got []string
 	for _, m := range d.Locked {
 		got = append(got, fmt.Sprintf("%d-%d#%d", m.First, m.End-1, m.Count))
@@ -71,7 +74,7 @@ func (s queueTrial) takes(node int32, id string, most int64, want string) *parti
 
 func (s queueTrial) ack(node int32, id string, offset int64, kind int8) error {
 	return s.outcome(node, func(done func(error)) {
-		s.on(node).Acknowledge(sharer(id), []share.Ack{{First: offset, Last: offset, Types: []int8{kind}}}, false, done)
+		s.on(node).Acknowledge(s.sharer(id), []share.Ack{{First: offset, Last: offset, Types: []int8{kind}}}, false, done)
 	})
 }
 
@@ -102,7 +105,7 @@ func TestShareMemberThatNeverAnswersLosesItsLocks(t *testing.T) {
 	s.takes(1, "a", 9, "2-2#1") // That is the last lock.
 	w := partition.NewWaiter()
 	waitsFor := func(what string, cause func()) {
-		if s.on(1).Watch(sharer("a"), w); len(w.C()) > 0 {
+		if s.on(1).Watch(s.sharer("a"), w); len(w.C()) > 0 {
 			t.Fatal("a fetch wakes before", what)
 		}
 		cause()
@@ -202,7 +205,7 @@ func TestShareRenewalNeedsAQuorum(t *testing.T) {
 	s.takes(1, "a", 2, "0-1#1")
 	// The first renewal waits for the commit of an acceptance, and the second one for none.
 	s.must(s.outcome(1, func(done func(error)) {
-		s.on(1).Acknowledge(sharer("a"), []share.Ack{{First: 0, Last: 1, Types: []int8{share.Renew, share.Accept}}}, false, done)
+		s.on(1).Acknowledge(s.sharer("a"), []share.Ack{{First: 0, Last: 1, Types: []int8{share.Renew, share.Accept}}}, false, done)
 	}))
 	s.must(s.ack(1, "a", 0, share.Renew))
 	s.Isolate(1, true)

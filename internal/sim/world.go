@@ -15,6 +15,7 @@ type world struct {
 	*faults.Nemesis
 	set     settings
 	shares  *clients.ShareLoad   // nil without share groups
+	jobs    *clients.JobLoad     // nil without ordered jobs
 	streams *clients.StreamsLoad // nil without a streams group
 	hollow  bool                 // the run has failed because it has not tested anything
 	// schemas is nil without clients of the schema registry.
@@ -73,7 +74,9 @@ func newWorld(o Options) *world {
 		plan = faults.PlanUnheard(draw(11), plan, set.chaos, set.tick)
 	}
 	w := newWorldOf(o, set, plan)
-	if !o.Bench && !set.busy && draw(9).IntN(3) == 0 {
+	if hasJobs(o) && !set.busy {
+		w.startJobs(draw(12))
+	} else if !o.Bench && !set.busy && draw(9).IntN(3) == 0 {
 		w.StartQuotas()
 	} else if r := draw(12); !o.Bench && !set.busy && o.Seed >= firstShareSeed {
 		if r.IntN(3) > 0 {

@@ -55,7 +55,7 @@ var faults = []fault{
 			return errors.Join(err, <-done, r.commit("orders"), r.startQueue(whole, r.admin.ListEndOffsets))
 		}, nil
 	}},
-	{name: "a worker holds all locks of a queue", fires: []string{"ChronikQueueAtLimit"}, make: func(ctx context.Context, r *run) (func() error, error) {
+	{name: "a worker holds all locks of a queue with old jobs", fires: []string{"ChronikQueueAtLimit", "ChronikQueueLosesJobs"}, make: func(ctx context.Context, r *run) (func() error, error) {
 		return r.hoard(ctx)
 	}},
 	{name: "a transaction is not ended", fires: []string{"ChronikTransactionHangs"}, make: func(ctx context.Context, r *run) (func() error, error) {
@@ -191,7 +191,7 @@ func (r *run) reject(ctx context.Context) error {
 // more, but too few for ChronikQueueGrows.
 func (r *run) hoard(ctx context.Context) (end func() error, err error) {
 	const name = "hoarded"
-	if _, err := r.admin.CreateTopic(ctx, 1, 3, nil, name); err != nil {
+	if _, err := r.admin.CreateTopic(ctx, 1, 3, map[string]*string{"segment.ms": new("86400000")}, name); err != nil {
 		return nil, err
 	}
 	set := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
@@ -200,9 +200,14 @@ func (r *run) hoard(ctx context.Context) (end func() error, err error) {
 			{Name: "share.auto.offset.reset", Value: new("earliest")},
 			{Name: "share.partition.max.record.locks", Value: new("100")},
 			{Name: "share.record.lock.duration.ms", Value: new("60000")},
+			{Name: "share.keep.unfinished", Value: new(name + ":7d")},
 		},
 	}}}
 	if _, err := set.RequestWith(ctx, r.client); err != nil {
+		return nil, err
+	}
+	// segment.ms gives this job a segment of its own.
+	if err := r.client.ProduceSync(ctx, &kgo.Record{Topic: name, Timestamp: time.Now().AddDate(0, 0, -6)}).FirstErr(); err != nil {
 		return nil, err
 	}
 	if err := r.produce(ctx, r.client, name, 200); err != nil {

@@ -12,3 +12,9 @@ func TestQueues(t *testing.T) {
 	t.Parallel()
 	open(t).node(t).follow(blocks(t, "docs/queues.md")...)
 }
+
+func TestJobsInOrderAndForLater(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	open(t).node(t).follow(blocks(t, "docs/jobs.md")...)
+}

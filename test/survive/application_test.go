@@ -39,7 +39,7 @@ type application struct {
 }
 
 func newApplication(c *cluster) *application {
-	a := &application{features: []feature{&streams{}, bank{}, queue{}, &schemas{}, tiered{}, compacted{}, access{}}}
+	a := &application{features: []feature{&streams{}, bank{}, queue{}, ordered{}, &schemas{}, tiered{}, compacted{}, access{}}}
 	for _, f := range a.features {
 		f.setUp(c)
 	}

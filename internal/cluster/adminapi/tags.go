@@ -47,6 +47,10 @@ const (
 	// keeps records from the group. It has the name of the bound (share.Limit) as plain text.
 	QueueLimitTag uint32 = 0x63_6871
 
+	// JobsTag is in those partitions of an answer to DescribeShareGroupOffsets that have something to say
+	// in Jobs. In a group of the request it is empty, and asks for Jobs.Finished.
+	JobsTag uint32 = 0x63_686a
+
 	// TroublesTag is empty in DescribeLogDirs, and has a list of Trouble in the answer.
 	TroublesTag uint32 = 0x63_6874
 

@@ -11,13 +11,14 @@ import (
 // pinned has the last letter of each tag. The compiler refuses two equal keys, so the tags are distinct.
 var pinned = map[uint32]byte{
 	AllPartitionsTag: 'a', BucketTag: 'b', UndecidedTag: 'c', DamagedTag: 'd', SchemaFloorTag: 'f', HealthTag: 'h',
-	LinksTag: 'k', ListenerGapsTag: 'l',
+	JobsTag: 'j', LinksTag: 'k', ListenerGapsTag: 'l',
 	SuperOnlyTag: 'p', QueueLimitTag: 'q', TroublesTag: 't', UncleanTag: 'u', ClaimsTag: 'w', AbandonTag: 'x',
 	LettersTag: 'z', PasswordTag: 'v',
 
 	// These are no admin protocol, but their numbers are taken.
 	0x63_6872: 'r', // a topic's id in a request that a node forwards
 	0x63_6873: 's', // counts in the stored records of share groups
+	0x63_6876: 'v', // a share session in a request that a node forwards
 }
 
 func TestTagsKeepTheirNumbers(t *testing.T) {

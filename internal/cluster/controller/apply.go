@@ -294,7 +294,7 @@ func applySetConfigs(b *metadata.Builder, op *controllerpb.SetConfigs) (refusal,
 	}
 	for _, u := range op.Updates {
 		if u.Group != "" {
-			b.PutGroupConfigs(u.Group, updated(b.GroupConfigs(u.Group), u))
+			applyGroupConfigs(b, u.Group, updated(b.GroupConfigs(u.Group), u))
 			continue
 		}
 		if len(u.Topic) == 0 {

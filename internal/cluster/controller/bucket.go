@@ -39,7 +39,7 @@ func applyUseBucket(b *metadata.Builder, op *controllerpb.UseBucket) (damage err
 		b.PutQuotas(old.Quotas)
 		b.PutBrokerConfigs(-1, old.BrokerConfigs[-1])
 		for group, configs := range old.GroupConfigs.All() {
-			b.PutGroupConfigs(group, configs)
+			applyGroupConfigs(b, group, configs)
 		}
 		b.TakeProducerIDs(old.NextProducerID + producerGap)
 		if b.RaiseSchemaFloor(old.SchemaFloor); b.Topic(metadata.SchemasTopic) == nil { // It may have come later.

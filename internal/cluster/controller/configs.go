@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 func (r *round) alterConfigs(d *decision, asked []*controllerpb.AskAlterConfigs_Change, mark metadata.RequestMark, done []byte) *controllerpb.Command {
@@ -122,6 +123,11 @@ func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Chang
 	}
 	if configBytes(want) > free {
 		if err := r.noRoom(); err != nil {
+			return nil, err
+		}
+	}
+	if res.Type == ResourceGroup && config.HasJobConfigs(want) {
+		if err := refuseOlderThan(r, transport.JobsVersion); err != nil {
 			return nil, err
 		}
 	}

@@ -30,12 +30,10 @@ func keepRegistry(t *metadata.Topic, want map[string]string, replace bool) *Erro
 
 // checkGuard refuses the configs with which a topic demands a schema while a node would ignore them.
 func checkGuard(r *round, want map[string]string) *Error {
-	if !config.HasGuardConfigs(want) || r.b.MinVersion() >= transport.GuardVersion {
+	if !config.HasGuardConfigs(want) {
 		return nil
 	}
-	var nodes []*metadata.Node
-	r.b.EachNode(func(n *metadata.Node) { nodes = append(nodes, n) })
-	return r.c.cfg.refuseBelow(transport.GuardVersion, nodes)
+	return refuseOlderThan(r, transport.GuardVersion)
 }
 
 // applyGuard keeps such nodes out of the cluster, with the same command that sets the configs.

@@ -8,12 +8,16 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-func TestATopicThatDemandsASchemaKeepsOlderNodesOut(t *testing.T) {
+func TestConfigsThatOlderNodesWouldIgnoreKeepThemOut(t *testing.T) {
 	name := config.Guards[1].Validation
 	for how, demand := range map[string]func(*Controller) error{
 		"a new topic": func(c *Controller) error {
 			ask := NewTopic{Name: "new", Partitions: 1, ReplicationFactor: 1, Configs: map[string]string{name: "true"}}
 			return c.CreateTopics(testContext(t), []NewTopic{ask}, false)[0].Err
+		},
+		"a group that keeps its jobs": func(c *Controller) error {
+			change := ConfigChange{Resource: Resource{Type: ResourceGroup, Name: "g"}, Ops: []config.Op{{Name: config.ShareKeep, Value: new("t:1d")}}}
+			return c.AlterConfigs(testContext(t), []ConfigChange{change}, false)[0].Err
 		},
 		"a changed topic": func(c *Controller) error {
 			change := ConfigChange{Resource: Resource{Type: ResourceTopic, Name: "t"}, Ops: []config.Op{{Name: name, Value: new("true")}}}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // RequireVersion keeps nodes that do not speak a version of the protocol between nodes out of the
@@ -65,11 +67,27 @@ func (r *round) requireVersion(d *decision, ask *controllerpb.RequireVersion) *c
 	if r.b.MinVersion() >= ask.Version {
 		return nil
 	}
-	var nodes []*metadata.Node
-	r.b.EachNode(func(n *metadata.Node) { nodes = append(nodes, n) })
-	if err := r.c.cfg.refuseBelow(ask.Version, nodes); err != nil {
+	if err := refuseOlderThan(r, ask.Version); err != nil {
 		d.ans.Items[0].Error = err.proto()
 		return nil
 	}
 	return &controllerpb.Command{Op: &controllerpb.Command_RequireVersion{RequireVersion: ask}}
+}
+
+// refuseOlderThan returns an error while the cluster may have a node that does not speak a version.
+func refuseOlderThan(r *round, version uint32) *Error {
+	if r.b.MinVersion() >= version {
+		return nil
+	}
+	var nodes []*metadata.Node
+	r.b.EachNode(func(n *metadata.Node) { nodes = append(nodes, n) })
+	return r.c.cfg.refuseBelow(version, nodes)
+}
+
+// applyGroupConfigs stores a group's configs, and keeps out the nodes that would ignore them.
+func applyGroupConfigs(b *metadata.Builder, group string, configs map[string]string) {
+	if config.HasJobConfigs(configs) {
+		b.RequireVersion(transport.JobsVersion)
+	}
+	b.PutGroupConfigs(group, configs)
 }

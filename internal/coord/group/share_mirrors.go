@@ -22,10 +22,10 @@ type CopiedStarts struct {
 	Older int32
 }
 
-// Set adds the start of a partition.
-func (c *CopiedStarts) Set(index int32, start int64) {
+// Set adds the start of a partition, and the records after it that are done.
+func (c *CopiedStarts) Set(index int32, start int64, finished delivery.Finished) {
 	at := consumer.Partition{Topic: c.TopicID, Index: index}
-	c.Changes = append(c.Changes, ShareChange{Partition: at, Kind: delivery.Reset, Start: start})
+	c.Changes = append(c.Changes, ShareChange{Partition: at, Kind: delivery.Reset, Start: start, Finished: finished})
 }
 
 // mirrorRound implements share.Env.Round.

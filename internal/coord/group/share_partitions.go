@@ -26,6 +26,8 @@ type ShareChange struct {
 	Kind delivery.Kind
 	// Start is an offset, or negative for the one that share.auto.offset.reset says.
 	Start int64
+	// Finished has the records after Start that are done after a Reset.
+	Finished delivery.Finished `json:",omitempty"`
 }
 
 // leaderCall is a ShareCall that is under way.

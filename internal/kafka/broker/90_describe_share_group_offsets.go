@@ -11,6 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -23,7 +24,7 @@ import (
 //
 // The coordinator asks the leaders of the partitions. Null topics stand for all in which the group
 // has state. Without state, also in an unknown group or topic, start and lag are -1. A partition
-// in which the group is at a limit has adminapi.QueueLimitTag.
+// in which the group is at a limit has adminapi.QueueLimitTag. See also adminapi.JobsTag.
 func init() {
 	serve(api{
 		key: 90, min: 0, max: 1, handle: handleDescribeShareGroupOffsets,
@@ -57,6 +58,10 @@ func handleDescribeShareGroupOffsets(b *Broker, ctx context.Context, rc *request
 		restore(&out.Topics, func(t *askedStarts) topicStarts { return withoutStarts(t, kerr.TopicAuthorizationFailed) })
 		for _, t := range out.Topics {
 			size += int64(len(t.Topic) + itemBytes*(1+len(t.Partitions)))
+			for _, p := range t.Partitions {
+				jobs, _ := adminapi.Bytes(&p.UnknownTags, adminapi.JobsTag)
+				size += int64(len(jobs))
+			}
 		}
 		return size
 	})
@@ -87,6 +92,9 @@ func (b *Broker) describeStarts(ctx context.Context, rc *request.Context, g kmsg
 		}
 	}
 	call := proxy.ShareCall{Group: g.GroupID}
+	if _, asked := adminapi.Bytes(&g.UnknownTags, adminapi.JobsTag); asked {
+		call.WithFinished = config.HasJobConfigs(img.GroupConfigs.At(g.GroupID))
+	}
 	var into []*partitionStarts
 	for _, asked := range g.Topics {
 		starts := withoutStarts(&asked, nil)
@@ -104,6 +112,9 @@ func (b *Broker) describeStarts(ctx context.Context, rc *request.Context, g kmsg
 		p := into[i]
 		p.StartOffset, p.Lag, p.LeaderEpoch = r.Start, r.Lag, r.Epoch
 		p.ErrorCode, p.ErrorMessage = b.env.Refusal(rc, kerr.ErrorForCode(r.Code))
+		if r.Jobs != nil {
+			adminapi.Put(&p.UnknownTags, adminapi.JobsTag, r.Jobs)
+		}
 		if limit := r.Limit.String(); limit != "" {
 			p.UnknownTags.Set(adminapi.QueueLimitTag, []byte(limit))
 		}

@@ -114,6 +114,9 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *request.Context, changes 
 		if errs[i] = b.checkAlteration(img, a); errs[i] != nil {
 			continue
 		}
+		if errs[i] = b.mayKeepJobs(rc, a); errs[i] != nil {
+			continue
+		}
 		if a, errs[i] = b.keepingAccessConfigs(ctx, a); errs[i] != nil {
 			continue
 		}
@@ -173,6 +176,24 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *request.Context, changes 
 		}
 	}
 	return errs
+}
+
+// mayKeepJobs refuses a client that lets a group keep records in a topic whose retention it may not
+// change.
+func (b *Broker) mayKeepJobs(rc *request.Context, a alteration) error {
+	for _, e := range a.edits {
+		if e.Name != config.ShareKeep || e.Kind == config.OpDelete || e.Value == nil {
+			continue
+		}
+		kept, _ := config.ParseKept(*e.Value)
+		for _, topic := range kept.Topics() {
+			if !b.guard.May(rc.Subject, auth.AlterConfigs, auth.Topic, topic) {
+				return request.Coded(kerr.TopicAuthorizationFailed,
+					fmt.Sprintf("Keeping the jobs of %s needs the permission AlterConfigs on that topic.", request.ShortName(topic)))
+			}
+		}
+	}
+	return nil
 }
 
 // warnInert warns about configs of a broker that were set and have no effect.

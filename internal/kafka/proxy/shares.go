@@ -3,8 +3,10 @@ package proxy
 import (
 	"context"
 	"encoding/binary"
+	"encoding/json"
 	"slices"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/raft/rpc"
 )
@@ -20,7 +22,15 @@ type ShareCall struct {
 	Timestamp int64
 	Committed bool
 	Items     []ShareItem
+	// WithFinished asks for adminapi.Jobs.Finished.
+	WithFinished bool
+	// Finished has, by Raft group, the records that are done after a Reset.
+	Finished map[uint64]share.Finished
 }
+
+// HasRanges reports whether the call or its answer may have many ranges for each item. Such a call is
+// sent as JSON, which release 0.4.0 can't read.
+func (c *ShareCall) HasRanges() bool { return c.WithFinished || len(c.Finished) > 0 }
 
 // ShareItem is the part of a ShareCall for one partition. Kind 0 asks for the group's progress.
 type ShareItem struct {
@@ -33,10 +43,12 @@ type ShareItem struct {
 type ShareResult struct {
 	ShareProgress
 	Limit share.Limit
+	Jobs  *adminapi.Jobs // may be nil
 }
 
 // ShareProgress is the part of a ShareResult that all releases send. An answer has it for each
-// item, and then a byte for each Limit. Release 0.4.0 neither sends nor reads those bytes.
+// item, then a byte for each Limit, and then any Jobs in JSON, by index. Release 0.4.0 neither
+// sends nor reads those bytes.
 type ShareProgress struct {
 	Code       int16 // Kafka's
 	Epoch      int32 // the leader's
@@ -54,10 +66,7 @@ type shareHeader struct {
 
 // AskShares makes a call to a node that leads the partitions.
 func AskShares(ctx context.Context, to Forwarder, node int32, c *ShareCall) ([]ShareResult, error) {
-	// Values of a fixed size can always be encoded.
-	b, _ := binary.Append(nil, binary.BigEndian, shareHeader{format, c.Stamp, c.Timestamp, c.Committed, uint16(len(c.Items))})
-	b, _ = binary.Append(b, binary.BigEndian, c.Items)
-	answer, err := to.Call(ctx, node, rpc.MethodShares, append(b, c.Group...))
+	answer, err := to.Call(ctx, node, rpc.MethodShares, c.encode())
 	if err != nil {
 		return nil, err
 	}
@@ -66,11 +75,20 @@ func AskShares(ctx context.Context, to Forwarder, node int32, c *ShareCall) ([]S
 
 func encodeShareResults(results []ShareResult) ([]byte, error) {
 	progress, limits := make([]ShareProgress, len(results)), make([]byte, len(results))
+	jobs := map[int]*adminapi.Jobs{}
 	for i, r := range results {
+		if r.Jobs != nil {
+			jobs[i] = r.Jobs
+		}
 		progress[i], limits[i] = r.ShareProgress, byte(r.Limit)
 	}
 	b, err := binary.Append(nil, binary.BigEndian, progress)
-	return append(b, limits...), err
+	b = append(b, limits...)
+	if err != nil || len(jobs) == 0 {
+		return b, err
+	}
+	text, err := json.Marshal(jobs)
+	return append(b, text...), err
 }
 
 func decodeShareResults(b []byte, items int) ([]ShareResult, error) {
@@ -80,7 +98,14 @@ func decodeShareResults(b []byte, items int) ([]ShareResult, error) {
 		return nil, err
 	}
 	results, limits := make([]ShareResult, items), b[n:]
+	var jobs map[int]*adminapi.Jobs
+	if len(limits) > items {
+		if err := json.Unmarshal(limits[items:], &jobs); err != nil {
+			return nil, err
+		}
+	}
 	for i := range results {
+		results[i].Jobs = jobs[i]
 		results[i].ShareProgress = progress[i]
 		if i < len(limits) {
 			results[i].Limit = share.Limit(limits[i])
@@ -91,15 +116,43 @@ func decodeShareResults(b []byte, items int) ([]ShareResult, error) {
 
 // AnswerShares answers a call of AskShares with the results of f.
 func AnswerShares(body []byte, f func(*ShareCall) []ShareResult) ([]byte, error) {
+	call, err := decodeShareCall(body)
+	if err != nil || len(call.Items) > MaxShareItems || slices.ContainsFunc(call.Items, func(it ShareItem) bool { return it.Kind > share.Delete }) {
+		return nil, errMalformed
+	}
+	return encodeShareResults(f(call))
+}
+
+// jsonShareCall has the group's id as bytes, because it need not be UTF-8.
+type jsonShareCall struct {
+	ShareCall
+	Group []byte
+}
+
+// encode can't fail, because all values can be encoded.
+func (c *ShareCall) encode() []byte {
+	if c.HasRanges() {
+		b, _ := json.Marshal(jsonShareCall{*c, []byte(c.Group)})
+		return b
+	}
+	b, _ := binary.Append(nil, binary.BigEndian, shareHeader{format, c.Stamp, c.Timestamp, c.Committed, uint16(len(c.Items))})
+	b, _ = binary.Append(b, binary.BigEndian, c.Items)
+	return append(b, c.Group...)
+}
+
+func decodeShareCall(body []byte) (*ShareCall, error) {
+	if len(body) > 0 && body[0] == '{' {
+		var c jsonShareCall
+		err := json.Unmarshal(body, &c)
+		c.ShareCall.Group = string(c.Group)
+		return &c.ShareCall, err
+	}
 	var h shareHeader
 	n, err := binary.Decode(body, binary.BigEndian, &h)
-	if err != nil || h.Format != format || h.Items > MaxShareItems {
+	if err != nil || h.Format != format {
 		return nil, errMalformed
 	}
 	items := make([]ShareItem, h.Items)
 	m, err := binary.Decode(body[n:], binary.BigEndian, items)
-	if err != nil || slices.ContainsFunc(items, func(it ShareItem) bool { return it.Kind > share.Delete }) {
-		return nil, errMalformed
-	}
-	return encodeShareResults(f(&ShareCall{string(body[n+m:]), h.Stamp, h.Timestamp, h.Committed, items}))
+	return &ShareCall{Group: string(body[n+m:]), Stamp: h.Stamp, Timestamp: h.Timestamp, Committed: h.Committed, Items: items}, err
 }

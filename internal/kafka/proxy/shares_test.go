@@ -15,7 +15,7 @@ func TestShareResultsPassBetweenReleases(t *testing.T) {
 		Start, Lag int64
 	}
 	old := []earlier{{0, 1, 2, 3}, {6, 0, -1, -1}}
-	results := []ShareResult{{ShareProgress(old[0]), share.RangeLimit}, {ShareProgress(old[1]), share.NoLimit}}
+	results := []ShareResult{{ShareProgress(old[0]), share.RangeLimit, nil}, {ShareProgress(old[1]), share.NoLimit, nil}}
 	b, err := encodeShareResults(results)
 	if err != nil {
 		t.Fatal(err)

@@ -11,7 +11,8 @@
 //  3. A ShareFetch then locks records on the first node that has any, or waits for some (take.go).
 //  4. The answer holds the memory of its records until it has been sent.
 //
-// When a connection ends, its sessions end, and their records are released.
+// When a connection ends, its sessions end, and their records are released, unless the group is
+// ordered (jobs.go).
 //
 // Two kinds of work belong to no member's request. A coordinator changes a group's state in its
 // partitions through their leaders (leaders.go). Records that have died are written to another topic

@@ -52,6 +52,7 @@ type Engine struct {
 func New(env *request.Env, cfg Config) *Engine {
 	e := &Engine{env: env, cfg: cfg, tasks: request.NewBackground(env.Clock)}
 	e.sessions.all = map[sessionKey]*shareSession{}
+	e.sessions.opened = uint32(env.Clock.Now().UnixMicro())
 	e.sessions.byConn = map[*access.Session][]*shareSession{}
 	e.letters.Engine = e
 	e.letters.listed = map[letterJob]bool{}
@@ -91,6 +92,7 @@ func (e *Engine) config(img *metadata.Image, id string) *shareConfig {
 			MaxLocks:      v.Int(config.ShareMaxLocks),
 			Delay:         v.Duration(config.ShareRedeliveryDelay),
 			Committed:     v.String(config.ShareIsolation) == "read_committed",
+			Rules:         rulesOf(v),
 		},
 	}
 	known.Store(id, c)

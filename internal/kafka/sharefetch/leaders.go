@@ -34,12 +34,16 @@ func (e *Engine) change(c *group.ShareCall, each []error) {
 	cfg := e.config(img, c.Group)
 	call := proxy.ShareCall{Group: c.Group, Stamp: share.Stamp{Log: log.Group, Term: c.Term, Sequence: c.Sequence}, Committed: cfg.Committed}
 	call.Timestamp, _ = config.ResetTimestamp(cfg.String(config.ShareOffsetReset), e.env.Clock.Now())
+	call.Finished = map[uint64]share.Finished{}
 	var asked []int
 	for i, ch := range c.Changes {
 		each[i] = nil // A deleted topic needs nothing.
 		if t := img.TopicsByID.At(ch.Topic); t != nil && int(ch.Index) < len(t.Partitions) {
 			call.Items = append(call.Items, proxy.ShareItem{RaftGroup: t.Partitions[ch.Index].Group, Kind: ch.Kind, Start: ch.Start})
 			asked = append(asked, i)
+			if len(ch.Finished) > 0 {
+				call.Finished[t.Partitions[ch.Index].Group] = ch.Finished
+			}
 		}
 	}
 	for i, r := range e.AskLeaders(e.tasks.Context(), &call) {
@@ -72,13 +76,24 @@ func (e *Engine) AskLeaders(ctx context.Context, call *proxy.ShareCall) []proxy.
 	}
 }
 
+// maxItemsWithRanges keeps a call within a message if each item has as many ranges as it can.
+const maxItemsWithRanges = 16
+
 // askNode sets the results of the items with these indexes, as far as the node answers.
 func (e *Engine) askNode(ctx context.Context, node int32, call *proxy.ShareCall, indexes []int, results []proxy.ShareResult) {
-	for some := range slices.Chunk(indexes, proxy.MaxShareItems) {
+	most := proxy.MaxShareItems
+	if call.HasRanges() {
+		most = maxItemsWithRanges
+	}
+	for some := range slices.Chunk(indexes, most) {
 		part := *call
 		part.Items = nil
+		part.Finished = map[uint64]share.Finished{}
 		for _, i := range some {
 			part.Items = append(part.Items, call.Items[i])
+			if id := call.Items[i].RaftGroup; len(call.Finished[id]) > 0 {
+				part.Finished[id] = call.Finished[id]
+			}
 		}
 		var got []proxy.ShareResult
 		var err error
@@ -111,6 +126,9 @@ func (e *Engine) AnswerCall(ctx context.Context, call *proxy.ShareCall) []proxy.
 	return results
 }
 
+// maxMarksAtOnce bounds how long one command locks a partition.
+const maxMarksAtOnce = 20_000
+
 func (e *Engine) answerItem(ctx context.Context, call *proxy.ShareCall, it proxy.ShareItem, r *proxy.ShareResult) (err error) {
 	p := e.replica(it.RaftGroup)
 	if p == nil {
@@ -124,6 +142,7 @@ func (e *Engine) answerItem(ctx context.Context, call *proxy.ShareCall, it proxy
 			r.Start, r.Lag, r.Epoch = at.Start, at.Lag, p.LeaderEpoch()
 		}
 		r.Limit = e.Limit(p, call.Group)
+		r.Jobs = describeJobs(p.Shares(), call)
 		return nil
 	}
 	if it.Start < 0 {
@@ -135,7 +154,14 @@ func (e *Engine) answerItem(ctx context.Context, call *proxy.ShareCall, it proxy
 			it.Start = end
 		}
 	}
-	return e.commit(ctx, p, share.Op{Kind: it.Kind, Group: call.Group, Stamp: call.Stamp, Start: it.Start})
+	err = e.commit(ctx, p, share.Op{Kind: it.Kind, Group: call.Group, Stamp: call.Stamp, Start: it.Start})
+	finished := call.Finished[it.RaftGroup].Below(p.HighWatermark())
+	for marks := range slices.Chunk(finished, maxMarksAtOnce) {
+		if err == nil {
+			err = e.commit(ctx, p, share.Op{Kind: share.Settle, Group: call.Group, Stamp: call.Stamp, Marks: marks})
+		}
+	}
+	return err
 }
 
 func (e *Engine) commit(ctx context.Context, p *partition.Partition, op share.Op) error {

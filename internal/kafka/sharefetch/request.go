@@ -53,7 +53,8 @@ type shareRequest struct {
 type sharePart struct {
 	consumer.Partition
 	named bool // by the request
-	acks  []share.Ack
+	sent  []share.Ack
+	acks  []share.Ack // sent, unless they are refused here
 
 	raftGroup uint64
 	node      int32             // that is asked, -1 for this one
@@ -77,8 +78,9 @@ func newShareRequest(e *Engine, rc *request.Context, group, member *string, epoc
 	op.config = e.config(e.env.Cluster.Image(), op.member.Group)
 	op.member.Settings = op.config.Settings
 	op.member.Strict = epoch == NoSession
+	op.member.Via = share.Via(e.env.Cluster.NodeID(), 0)
 	if rc.FromPeer {
-		op.member.Via = 1 + int64(rc.Peer)
+		op.member.Via = share.Via(rc.Peer, 0)
 	}
 	return op
 }
@@ -101,7 +103,7 @@ func nameSharePart[B ackBatch | kmsg.ShareFetchRequestTopicPartitionAcknowledgem
 	p.named = true
 	for _, b := range batches {
 		a := ackBatch(b)
-		p.acks, op.acked = append(p.acks, share.Ack{First: a.FirstOffset, Last: a.LastOffset, Types: a.AcknowledgeTypes}), true
+		p.sent, op.acked = append(p.sent, share.Ack{First: a.FirstOffset, Last: a.LastOffset, Types: a.AcknowledgeTypes}), true
 	}
 }
 
@@ -135,7 +137,7 @@ func (op *shareRequest) begin() error {
 	}
 	if err == nil {
 		op.resolve(op.parts)
-		op.beginAcks()
+		op.beginAcks(op.parts)
 	}
 	return err
 }
@@ -176,14 +178,14 @@ func (op *shareRequest) find(img *metadata.Image, p *sharePart) *kerr.Error {
 }
 
 // beginAcks checks the acks, and passes them to the partitions that are led here.
-func (op *shareRequest) beginAcks() {
+func (op *shareRequest) beginAcks(parts []*sharePart) {
 	highest := share.Reject
 	if op.renews {
 		highest = share.Renew
 	}
 	renews := func(a share.Ack) bool { return slices.Contains(a.Types, share.Renew) }
-	for _, p := range op.parts {
-		if len(p.acks) > 0 {
+	for _, p := range parts {
+		if p.acks = p.sent; len(p.acks) > 0 {
 			p.ackErr = cmp.Or(p.err, share.CheckAcks(p.acks, highest))
 		}
 		if p.ackErr == nil && !op.config.renew && slices.ContainsFunc(p.acks, renews) {
@@ -230,12 +232,20 @@ func (op *shareRequest) finishAcks(ctx context.Context) {
 	}
 	ctx, cancel := clock.WithTimeout(ctx, op.e.env.Clock, op.e.env.RequestTimeout)
 	defer cancel()
+	op.awaitAcks(ctx, op.parts)
+	op.followLeaders(ctx)
+	if slices.ContainsFunc(op.parts, func(p *sharePart) bool { return p.ackErr != nil }) {
+		op.doubtSession()
+	}
+}
+
+func (op *shareRequest) awaitAcks(ctx context.Context, all []*sharePart) {
 	var work []func()
-	for _, parts := range byNode(slices.DeleteFunc(slices.Clone(op.parts), func(p *sharePart) bool { return p.node < 0 || !op.settles(p) })) {
+	for _, parts := range byNode(slices.DeleteFunc(slices.Clone(all), func(p *sharePart) bool { return p.node < 0 || !op.settles(p) })) {
 		work = append(work, func() { op.forwardAcks(ctx, parts) })
 	}
 	request.InParallel(op.e.env.Clock, work, request.ParallelLookups)
-	for _, p := range op.parts {
+	for _, p := range all {
 		if p.verdict != nil {
 			p.acknowledged(p.verdict.wait(ctx, op.e.env))
 		}
@@ -244,6 +254,7 @@ func (op *shareRequest) finishAcks(ctx context.Context) {
 
 func (op *shareRequest) forwardAcks(ctx context.Context, parts []*sharePart) {
 	req := &kmsg.ShareAcknowledgeRequest{Version: 2, GroupID: &op.member.Group, MemberID: &op.member.ID, ShareSessionEpoch: op.epoch, IsRenewAck: op.renews}
+	op.tellSession(&req.UnknownTags)
 	for _, p := range parts {
 		part := kmsg.ShareAcknowledgeRequestTopicPartition{Partition: p.Index}
 		for _, a := range p.acks {

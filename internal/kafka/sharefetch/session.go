@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/partition/share"
 )
 
 const (
@@ -27,15 +28,17 @@ type sessionKey struct{ group, member string }
 type shareSession struct {
 	sessionKey
 	conn    *access.Session
-	epoch   int32 // of the next request
+	epoch   int32  // of the next request
+	number  uint32 // see share.Via
 	fetches int
 	// parts has the partitions in which the member may hold records. fetched says which of them it
 	// has not forgotten.
 	parts   []consumer.Partition
 	fetched map[consumer.Partition]bool
 	// next is closed by the session's next request, and at its end. That ends a long poll.
-	next  chan struct{}
-	ended atomic.Bool
+	next   chan struct{}
+	ended  atomic.Bool
+	closed bool // by its member
 	// failing: the last fetch had errors and no records.
 	failing atomic.Bool
 }
@@ -46,6 +49,8 @@ type shareSessions struct {
 	all    map[sessionKey]*shareSession
 	byConn map[*access.Session][]*shareSession
 	parts  int // of all sessions
+	// opened gives sessions their numbers. It begins at the time, so they differ after a restart.
+	opened uint32
 }
 
 // Sessions returns the number of share sessions on this node.
@@ -62,6 +67,11 @@ func (c *shareSessions) enter(op *shareRequest, forget []kmsg.ShareFetchRequestF
 	defer c.mu.Unlock()
 	key := sessionKey{op.member.Group, op.member.ID}
 	se := c.all[key]
+	defer func() {
+		if se != nil {
+			op.member.Via = share.Via(op.e.env.Cluster.NodeID(), se.number)
+		}
+	}()
 	switch {
 	case op.epoch == 0:
 		if se = c.open(key, op); se == nil {
@@ -70,6 +80,7 @@ func (c *shareSessions) enter(op *shareRequest, forget []kmsg.ShareFetchRequestF
 	case se == nil:
 		return kerr.ShareSessionNotFound
 	case op.epoch == -1:
+		se.closed = true
 		c.end(se)
 		for _, p := range se.parts {
 			op.part(p)
@@ -151,6 +162,8 @@ func (c *shareSessions) open(key sessionKey, op *shareRequest) *shareSession {
 			se.fetched[p] = false
 		}
 	}
+	c.opened++
+	se.number = max(c.opened, 1)
 	se.conn, c.byConn[on] = on, append(c.byConn[on], se)
 	return se
 }
@@ -193,12 +206,15 @@ func (e *Engine) release(mode request.ListenerConfig, se *shareSession) {
 		return
 	}
 	op := newShareRequest(e, &request.Context{Mode: mode}, &se.group, &se.member, -1)
+	if op.config.Ordered && !se.closed {
+		return // Its member may still be at work.
+	}
 	for _, p := range se.parts {
 		op.part(p)
 	}
 	op.may = access.OwnPermit
 	op.resolve(op.parts)
-	if op.beginAcks(); mode.OneAddress {
+	if op.beginAcks(op.parts); mode.OneAddress {
 		e.tasks.Start(func() { op.finishAcks(e.tasks.Context()) })
 	}
 }

@@ -210,6 +210,7 @@ func (t *shareTake) confirm(ctx context.Context, got []localDelivery) {
 // forPeer returns a request for partitions of one other node, without limits.
 func (t *shareTake) forPeer(parts []*sharePart) *kmsg.ShareFetchRequest {
 	req := &kmsg.ShareFetchRequest{Version: 2, GroupID: &t.member.Group, MemberID: &t.member.ID, ShareAcquireMode: t.fetch.ShareAcquireMode}
+	t.tellSession(&req.UnknownTags)
 	for _, p := range parts {
 		req.Topics = append(req.Topics, kmsg.ShareFetchRequestTopic{TopicID: p.Topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: p.Index}}})
 	}
@@ -224,6 +225,7 @@ func (t *shareTake) takeRemote(ctx context.Context, parts []*sharePart, maxBytes
 	defer cancel()
 	answer, err := t.e.env.AskPeer(ctx, t.may, parts[0].node, req)
 	if err != nil {
+		t.doubtSession()
 		for _, p := range parts {
 			p.err = kerr.NotLeaderForPartition
 		}

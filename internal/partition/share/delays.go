@@ -50,12 +50,20 @@ func (q *Queue) delay(m Mark, now time.Duration) {
 }
 
 // Configure replaces the settings. A new Delay also applies to the records that wait, as if it had
-// been set before their wait began. Only then it walks over the delays, and returns true.
+// been set before their wait began. Only then it walks over the delays. New Rules begin a new
+// agenda. It reports whether records may have become ready.
 func (q *Queue) Configure(s Settings, now time.Duration) (rescheduled bool) {
 	old := q.Settings
 	q.Settings = s
-	if s.Delay == old.Delay || len(q.delays) == 0 {
+	if s == old {
 		return false
+	}
+	q.endDoubt(now)
+	if s.Rules != old.Rules || s.Committed != old.Committed {
+		q.resetAgenda()
+	}
+	if s.Delay == old.Delay {
+		return true
 	}
 	for i := range q.delays {
 		d := &q.delays[i]

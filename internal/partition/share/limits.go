@@ -14,18 +14,22 @@ type Limit uint8
 
 // The limits.
 const (
-	NoLimit      Limit = iota
-	LockLimit          // the members hold Settings.MaxLocks records
-	RangeLimit         // the group has maxRanges, and gets only its oldest records
-	MemoryLimit        // the partition has maxBytes, and the group has used up its ration
-	LettersLimit       // RangeLimit or MemoryLimit, and the oldest record waits for its dead letter
-	GroupLimit         // the group has no state in the partition, and State.Full keeps it out
-	SessionLimit       // the node has refused a session to a member
+	NoLimit       Limit = iota
+	LockLimit           // the members hold Settings.MaxLocks records
+	RangeLimit          // the group has maxRanges, and gets only its oldest records
+	MemoryLimit         // the partition has maxBytes, and the group has used up its ration
+	LettersLimit        // RangeLimit or MemoryLimit, and the oldest record waits for its dead letter
+	GroupLimit          // the group has no state in the partition, and State.Full keeps it out
+	SessionLimit        // the node has refused a session to a member
+	AgendaLimit         // the agenda is full, and jobs behind it may be late
+	DecodingLimit       // the agenda ends at a batch that can't be decoded
+	FailoverLimit       // an ordered group waits out the locks of a leader that has failed
 )
 
 var limitNames = [...]string{
 	LockLimit: "locks", RangeLimit: "retries", MemoryLimit: "memory", LettersLimit: "letters",
-	GroupLimit: "groups", SessionLimit: "sessions",
+	GroupLimit: "groups", SessionLimit: "sessions", AgendaLimit: "waiting", DecodingLimit: "decoding",
+	FailoverLimit: "failover",
 }
 
 // String returns the name that users see. It is empty for NoLimit, and for limits of later releases.
@@ -50,7 +54,12 @@ func (q *Queue) Limit(end int64) Limit {
 	_, available := q.next(0, end)
 	_, beyond := q.next(q.window(end), end)
 	oldest, _ := q.group.fates.at(q.group.start)
+	_, inDoubt := q.available(0, min(q.doubt.Below, end))
 	switch {
+	case inDoubt && q.Settings.Ordered:
+		return FailoverLimit
+	case q.agenda != nil && q.agendaLimit(end) != NoLimit:
+		return q.agendaLimit(end)
 	case !available:
 		return NoLimit
 	case beyond && oldest.Status.Dead():
@@ -64,6 +73,17 @@ func (q *Queue) Limit(end int64) Limit {
 	}
 	return NoLimit
 }
+
+// Risk names the cause for which retention will soon remove unfinished records of a group.
+type Risk string
+
+// The risks.
+const (
+	NoRisk    Risk = ""
+	SizeRisk  Risk = "size"  // retention.bytes
+	AgeRisk   Risk = "age"   // retention.ms, or the longer time for which the group keeps records
+	DelayRisk Risk = "delay" // the group's delivery delay is longer than that
+)
 
 // ration returns how many records the group may have taken, and how many ranges it may have before
 // it gets only its oldest records. Acks can give each record a range of its own, and are never
@@ -83,6 +103,9 @@ func (q *Queue) size() int64 { return int64(max(q.group.fates.runs, q.holds.runs
 
 // window returns end, or a lower offset if the state must not grow.
 func (q *Queue) window(end int64) int64 {
+	if q.agenda != nil {
+		return end // See agendaRoom.
+	}
 	start := q.group.start
 	if q.size() > q.ration() {
 		end = start + min(end-start, q.ration())

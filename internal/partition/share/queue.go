@@ -14,6 +14,7 @@ type Settings struct {
 	// Delay holds a record back after its first delivery. It doubles with each further one.
 	Delay     time.Duration
 	Committed bool // records of open and aborted transactions are not delivered
+	Rules
 }
 
 const (
@@ -24,6 +25,7 @@ const (
 // hold is the reason why the leader does not deliver a record that is available in the State.
 type hold struct {
 	why    reason
+	again  bool          // with locked: it comes from Relock, so only its own session can end it
 	via    int64         // with locked: see Take.Via
 	member string        // with reading and locked
 	until  time.Duration // with locked
@@ -42,6 +44,7 @@ const (
 // Changes, commits, and reports with Applied. Times are on any monotonic clock.
 type Queue struct {
 	Settings Settings // changed by Configure
+	Budget   *Budget  // must be set before the settings have Rules
 	state    *State
 	id       string
 	group    *group
@@ -54,6 +57,10 @@ type Queue struct {
 	locks  int64  // records that are reading or locked
 	taken  int64  // records that are locked or settling
 	total  *int64 // State.held
+
+	doubt  Doubt   // the zero value once it has ended
+	agenda *agenda // nil without Rules
+	wall   int64   // the time of the last Advance
 }
 
 // NewQueue returns a queue without locks, or ErrNoState.
@@ -73,6 +80,15 @@ func (q *Queue) Locks() int64 { return q.locks }
 
 // next returns the first records between from and end that can be delivered, with equal counts.
 func (q *Queue) next(from, end int64) (m Mark, ok bool) {
+	from = max(from, q.doubt.Below)
+	if q.agenda != nil {
+		return q.nextJob(from, end)
+	}
+	return q.available(from, end)
+}
+
+// available is next without regard to the doubt and the agenda.
+func (q *Queue) available(from, end int64) (m Mark, ok bool) {
 	for from = max(from, q.group.start); from < end; {
 		barred, barEnd := q.barred.at(from)
 		if barred {
@@ -120,6 +136,9 @@ func (q *Queue) free(first, end int64) {
 
 // Close forgets the locks and delays of a queue that is not used any more.
 func (q *Queue) Close() {
+	if q.agenda != nil {
+		q.Budget.used.Add(-q.agenda.charged)
+	}
 	*q.total -= q.taken*takenBytes + int64(len(q.delays))*delayBytes
 	*q = Queue{Settings: q.Settings, state: q.state, id: q.id, group: q.group, total: new(int64)}
 }
@@ -137,21 +156,27 @@ func (q *Queue) Ready(end, most int64) (n int64) {
 	return min(n, most)
 }
 
-// Blocks reports whether all locks are in use and the member has some, and the age of its latest.
-func (q *Queue) Blocks(member string, now time.Duration) (age time.Duration, ok bool) {
+// Blocks reports whether the member's own locks may keep records from it, and how long its fetch may
+// wait then. That grows with the age of its latest lock. In an ordered group any lock does, because the
+// key's next job may come at any time.
+func (q *Queue) Blocks(member string, now time.Duration) (wait time.Duration, ok bool) {
 	var until time.Duration
 	for r := range q.holds.all() {
 		if r.v.why == locked && r.v.member == member {
 			until = max(until, r.v.until)
 		}
 	}
-	return now - (until - q.Settings.LockDuration), until > 0 && q.room() <= 0
+	wait = now - (until - q.Settings.LockDuration)
+	if q.Waiting().Key > 0 {
+		wait /= 4 // The wait adds to the time of each job of a key.
+	}
+	return wait, until > 0 && (q.room() <= 0 || q.Settings.Ordered)
 }
 
 // Take is one fetch of a member, which may lock records in several partitions.
 type Take struct {
 	Member string
-	// Via stands for the node with the member's session. Behind one address a member may come back
+	// Via stands for the member's session and its node. Behind one address a member may come back
 	// through another node before the first one notices that its connection has ended.
 	Via int64
 	// Most bounds Taken. Without Exact it is exceeded up to the end of a batch (KIP-1206). Lock
@@ -211,14 +236,15 @@ func (q *Queue) Lock(t *Take, first, end int64, now time.Duration, got []Mark) [
 			t.Most, t.Exact = min(t.Most, company), true
 		}
 		m.End, m.Count = min(m.End, m.First+most-t.Taken), m.Count+1
-		q.setHold(m.First, m.End, hold{locked, t.Via, t.Member, now + q.Settings.LockDuration})
+		q.setHold(m.First, m.End, hold{why: locked, via: t.Via, member: t.Member, until: now + q.Settings.LockDuration})
 		t.Taken += m.End - m.First
-		got = appendMark(got, m)
+		got = AppendMark(got, m)
 	}
 	return got
 }
 
-func appendMark(to []Mark, m Mark) []Mark {
+// AppendMark appends a mark, or lengthens the last one by it.
+func AppendMark(to []Mark, m Mark) []Mark {
 	if n := len(to) - 1; n >= 0 && to[n].End == m.First && to[n].Fate == m.Fate {
 		to[n].End = m.End
 		return to
@@ -228,10 +254,15 @@ func appendMark(to []Mark, m Mark) []Mark {
 
 // Unlock takes back locks of which the member has never heard. No delivery is counted.
 func (q *Queue) Unlock(member string, got []Mark) {
+	q.eachLock(member, got, func(r run[hold]) { q.free(r.first, r.end) })
+}
+
+// eachLock calls f for the member's locks among some records. f may change them.
+func (q *Queue) eachLock(member string, got []Mark, f func(run[hold])) {
 	for _, m := range got {
 		for r := range q.holds.pieces(m.First, m.End) {
 			if r.v.why == locked && r.v.member == member {
-				q.free(r.first, r.end)
+				f(r)
 			}
 		}
 	}
@@ -239,9 +270,9 @@ func (q *Queue) Unlock(member string, got []Mark) {
 
 // Skip marks offsets as done that have no record to deliver.
 func (q *Queue) Skip(first, end int64) {
-	for m, ok := q.next(first, end); ok; m, ok = q.next(m.End, end) {
+	for m, ok := q.available(first, end); ok; m, ok = q.available(m.End, end) {
 		q.setHold(m.First, m.End, hold{why: skipping})
-		q.marks = appendMark(q.marks, Mark{m.First, m.End, Fate{Status: Done}})
+		q.marks = AppendMark(q.marks, Mark{m.First, m.End, Fate{Status: Done}})
 	}
 }
 
@@ -250,7 +281,7 @@ func (q *Queue) settle(m Mark) {
 		m.Fate = Fate{Status: Done}
 	}
 	q.setHold(m.First, m.End, hold{why: settling})
-	q.marks = appendMark(q.marks, m)
+	q.marks = AppendMark(q.marks, m)
 }
 
 // endLock ends the delivery of locked records.
@@ -266,28 +297,33 @@ func (q *Queue) endLock(first, end int64, status Status) {
 	}
 }
 
-// endLocks ends the locks that match without an answer, and returns the number of their records.
-func (q *Queue) endLocks(match func(hold) bool) (n int64) {
-	var ended []run[hold]
+// findLocks returns the locks that match.
+func (q *Queue) findLocks(match func(hold) bool) (found []run[hold]) {
 	for r := range q.holds.all() {
 		if r.v.why == locked && match(r.v) {
-			ended = append(ended, r)
+			found = append(found, r)
 		}
 	}
-	for _, r := range ended {
+	return found
+}
+
+// endLocks ends the locks that match without an answer, and returns the number of their records.
+func (q *Queue) endLocks(match func(hold) bool) (n int64) {
+	for _, r := range q.findLocks(match) {
 		q.endLock(r.first, r.end, Available)
 		n += r.end - r.first
 	}
 	return n
 }
 
-// Release ends the locks that a member has taken through one session.
+// Release ends the locks that a member has taken through one node.
 func (q *Queue) Release(member string, via int64) {
-	q.endLocks(func(h hold) bool { return h.member == member && h.via == via })
+	q.endLocks(func(h hold) bool { return h.member == member && sameNode(h.via, via) })
 }
 
 // Expire ends the locks and delays whose time is over. It returns the number of these locks.
 func (q *Queue) Expire(now time.Duration) (expired int64) {
+	q.endDoubt(now)
 	q.endDelays(now)
 	return q.endLocks(func(h hold) bool { return h.until <= now })
 }
@@ -296,6 +332,9 @@ func (q *Queue) Expire(now time.Duration) (expired int64) {
 func (q *Queue) Due() (at time.Duration) {
 	if len(q.delays) > 0 {
 		at = q.delays[0].until
+	}
+	if q.doubt.Below > 0 && (at == 0 || q.doubtEnd() < at) {
+		at = q.doubtEnd()
 	}
 	for r := range q.holds.all() {
 		if r.v.why == locked && (at == 0 || r.v.until < at) {

@@ -28,6 +28,7 @@ func commit(t *testing.T, q *Queue, now time.Duration) {
 	}
 	q.state.Apply(&ops[0])
 	q.state.Apply(&ops[1])
+	q.Settled(&op)
 	q.Applied(&op, now)
 }
 

@@ -2,7 +2,8 @@
 // (KIP-932). It does no I/O, reads no clock and takes no lock.
 //
 // State is replicated, and changes only by the operations of committed commands. A Queue is the
-// leader's view of one group: it adds the locks, which end with the leader's term.
+// leader's view of one group: it adds the locks, the delays of retries, and the agenda of jobs that
+// wait for their time or key.
 //
 //	available  fetched                           locked
 //	locked     accepted, or a gap                done
@@ -139,6 +140,9 @@ func (s *State) Bytes() int { return s.bytes }
 
 // Groups returns the ids of the groups, sorted.
 func (s *State) Groups() []string { return slices.Sorted(maps.Keys(s.groups)) }
+
+// Empty reports whether the partition has no group.
+func (s *State) Empty() bool { return len(s.groups) == 0 }
 
 // Full reports whether the partition takes no further group.
 func (s *State) Full() bool { return len(s.groups) >= MaxGroups || s.bytes >= 2*maxBytes }

@@ -66,6 +66,9 @@ const (
 	// ShareVersion is the first version whose nodes know share groups. Clusters that have any need
 	// it.
 	ShareVersion = 4
+	// JobsVersion is the first version whose share groups can order, delay and keep their jobs. Clusters
+	// that have had such a group need it.
+	JobsVersion = 5
 	// BucketVersion is the first version whose nodes know tiered storage and backups.
 	BucketVersion = 4
 	// MomentVersion is the first version whose nodes make a backup at one moment.

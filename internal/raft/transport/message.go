@@ -42,6 +42,9 @@ const (
 	KindEcho
 	// KindHealth has a node's figures, and its verdict on the others (health). Group is 0.
 	KindHealth
+	// KindHandover has the locks and delays of share groups from a leader whose term has ended
+	// (partition).
+	KindHandover
 )
 
 // Envelope is one message between two replicas of a Raft group, or between two nodes (Group is 0

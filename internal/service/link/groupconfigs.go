@@ -77,7 +77,7 @@ func (c *source) groupConfigs(ctx context.Context, link *metadata.Link, o *outco
 }
 
 // copyableGroupConfigs returns the configs that are set on a group, as far as they are valid here. The
-// source's users must not direct dead letters to this cluster's own topics.
+// source's users must not direct dead letters to this cluster's own topics, or keep their records.
 func copyableGroupConfigs(r kmsg.DescribeConfigsResponseResource, copiesTopic func(string) bool, o *outcome) map[string]string {
 	values := map[string]string{}
 	for _, e := range r.Configs {
@@ -89,6 +89,9 @@ func copyableGroupConfigs(r kmsg.DescribeConfigsResponseResource, copiesTopic fu
 			continue
 		}
 		values[e.Name] = *e.Value
+	}
+	if kept, ok := values[config.ShareKeep]; ok {
+		values[config.ShareKeep] = config.KeptOnly(kept, copiesTopic)
 	}
 	letters := strings.TrimSpace(values[config.DeadLetterTopic])
 	if letters != "" && copiesTopic(letters) {

@@ -3,21 +3,33 @@ package link
 import (
 	"context"
 	"fmt"
+	"hash/crc64"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
 
 // Kafka's protocol tells only where a share group starts in each partition, which is its first
-// unfinished job. So the jobs that it has finished beyond that one are done again.
+// unfinished job. So the jobs that it has finished beyond that one are done again. Chronik also tells
+// these jobs, for groups that let jobs wait or keep them (adminapi.JobsTag).
 
-// queueStarts has the starts of share groups in this cluster, by Raft group and id. It lacks those of
-// groups that have finished jobs beyond their start.
-type queueStarts map[uint64]map[string]int64
+// queueStarts has the starts of share groups in this cluster, by Raft group and id.
+type queueStarts map[uint64]map[string]queueStart
+
+// queueStart is a group's start in a partition, with a checksum of its share.Finished.
+type queueStart struct {
+	Start    int64
+	Finished uint64 `json:",omitempty"`
+}
+
+func newQueueStart(start int64, finished share.Finished) queueStart {
+	return queueStart{start, crc64.Checksum(finished, crc64.MakeTable(crc64.ECMA))}
+}
 
 // surveyQueues is survey with Response.Queues, which keep idle groups from causing writes.
 func (s *Service) surveyQueues(ctx context.Context, topics []*metadata.Topic) Response {
@@ -32,11 +44,11 @@ func (s *Service) reportQueues(led reports) queueStarts {
 		if !ok {
 			continue
 		}
-		starts := map[string]int64{}
+		starts := map[string]queueStart{}
 		p.Shares().Read(func(st *share.State, _ uint64) {
 			for _, name := range st.Groups() {
-				if at, err := st.Progress(name, r.Start, r.End); err == nil && at.Start+at.Lag == r.End {
-					starts[name] = at.Start
+				if at, err := st.Progress(name, r.Start, r.End); err == nil && len(st.Dead(name, 1).Marks) == 0 {
+					starts[name] = newQueueStart(at.Start, st.Finished(name))
 				}
 			}
 		})
@@ -53,7 +65,9 @@ func (c *source) shareStarts(
 ) ([]kmsg.DescribeShareGroupOffsetsResponseGroup, error) {
 	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 	for _, id := range ids {
-		req.Groups = append(req.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: id})
+		g := kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: id}
+		g.UnknownTags.Set(adminapi.JobsTag, nil)
+		req.Groups = append(req.Groups, g)
 	}
 	resp, err := ask[*kmsg.DescribeShareGroupOffsetsResponse](ctx, c, addr, req)
 	if err != nil {
@@ -82,8 +96,9 @@ func (p *offsetPass) convertStarts(
 				copied.Older = max(copied.Older, o.Partition+1) // share.auto.offset.reset decides, as at the source.
 			case start >= 0:
 				id := t.Partitions[o.Partition].Group
-				if old, has := here[id][g.GroupID]; !has || old != max(start, p.reports[id].Start) {
-					copied.Set(o.Partition, start)
+				finished := finishedJobs(&o.UnknownTags, p.reports[id].Copied)
+				if old, has := here[id][g.GroupID]; !has || old != newQueueStart(max(start, p.reports[id].Start), finished) {
+					copied.Set(o.Partition, start, finished)
 				}
 			}
 		}
@@ -92,6 +107,15 @@ func (p *offsetPass) convertStarts(
 		}
 	}
 	return out, err
+}
+
+// finishedJobs returns those that a source has named in a partition, as far as they are copied.
+func finishedJobs(tags *kmsg.Tags, copied int64) share.Finished {
+	jobs, err := adminapi.Get[adminapi.Jobs](tags, adminapi.JobsTag)
+	if err != nil {
+		return nil
+	}
+	return share.EncodeFinished(share.Finished(jobs.Finished).Below(copied))
 }
 
 // groupError returns the error of an answer about a group's positions. A deleted group has none.

@@ -3,27 +3,12 @@ package tier
 import (
 	"cmp"
 	"context"
-	"math"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/storage/segment/seal"
 )
-
-// retentionBounds returns the arguments of objformat.View.Retained for a topic's retention.ms and
-// retention.bytes. The bytes that are not in the bucket yet count towards the size.
-func retentionBounds(r partition.Retention, now time.Time, onlyLocalBytes int64) (since, bytes int64) {
-	since = math.MinInt64
-	if r.Age >= 0 {
-		since = now.UnixMilli() - r.Age.Milliseconds()
-	}
-	bytes = math.MaxInt64
-	if r.Bytes >= 0 {
-		bytes = r.Bytes - onlyLocalBytes
-	}
-	return since, bytes
-}
 
 // applyRetention moves the log start past the objects that the topic's retention removes. Once the
 // log starts in the local files, the partition does that by itself.
@@ -35,11 +20,16 @@ func (j *job) applyRetention(ctx context.Context, cfg *partition.TopicConfig) er
 	}
 	j.retainAt = now.Add(j.s.Check)
 
-	retention := partition.Retention{Bytes: cfg.Segment.RetentionBytes, Age: cfg.Segment.RetentionAge}
+	retention := cfg.Retention()
 	view := j.view(ctx, list)
-	start, readErr := view.Retained(retentionBounds(retention, now, bytesFrom(j.t, list.End)))
+	var readErr error
+	start := j.p.Shares().Retained(retention, func(r partition.Retention) int64 {
+		start, err := view.Retained(r.InBucket(now, bytesFrom(j.t, list.End)))
+		readErr = cmp.Or(readErr, err)
+		return start
+	})
 	if readErr == nil && retention.Age >= 0 && start < list.End {
-		j.warnOfFuture(view, start, now)
+		j.warnOfFuture(view, start, now, cfg.Segment.Scheduled)
 	}
 	// If a page could not be read, the objects before it go all the same.
 	trimErr := j.advanceLogStart(ctx, start)
@@ -48,9 +38,9 @@ func (j *job) applyRetention(ctx context.Context, cfg *partition.TopicConfig) er
 
 // warnOfFuture warns once if the oldest object, at start, stays because of a timestamp in the
 // future. The log can't do that, because it no longer has the file.
-func (j *job) warnOfFuture(v objformat.View, start int64, now time.Time) {
+func (j *job) warnOfFuture(v objformat.View, start int64, now time.Time, scheduled time.Duration) {
 	o, err := v.At(start)
-	if err != nil || o.Aged-now.UnixMilli() <= seal.PlausibleSpread || o.To == j.warnedTo {
+	if err != nil || o.Aged-now.UnixMilli() <= max(seal.PlausibleSpread, scheduled.Milliseconds()) || o.To == j.warnedTo {
 		return
 	}
 	j.warnedTo = o.To

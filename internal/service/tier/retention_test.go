@@ -19,7 +19,7 @@ func TestRetentionCountsTheRecordsThatAreOnlyLocal(t *testing.T) {
 		"a size":               {partition.Retention{Age: -1, Bytes: 100}, math.MinInt64, 70},
 		"zero is a bound, too": {partition.Retention{}, now, -onlyLocal},
 	} {
-		since, bytes := retentionBounds(c.Retention, time.UnixMilli(now), onlyLocal)
+		since, bytes := c.InBucket(time.UnixMilli(now), onlyLocal)
 		if since != c.since || bytes != c.bytes {
 			t.Errorf("%s: since %d with %d bytes, want %d with %d", name, since, bytes, c.since, c.bytes)
 		}

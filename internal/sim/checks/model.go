@@ -499,7 +499,8 @@ const TransientPrefix = "passing"
 
 // isWritten returns whether clients write to a topic that is not among Model.Partitions.
 func isWritten(topic string) bool {
-	return metadata.IsInternal(topic) || topic == metadata.SchemasTopic || topic == TransactionTopic || topic == LetterTopic
+	return metadata.IsInternal(topic) || topic == metadata.SchemasTopic || topic == TransactionTopic || topic == LetterTopic ||
+		topic == JobsTopic
 }
 
 // isTransient returns whether a topic may be deleted and created again during a run.

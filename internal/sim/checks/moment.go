@@ -149,6 +149,12 @@ func (m *moment) readShares(p *Partition, saved *objformat.Saved) {
 	if err != nil {
 		return
 	}
+	// A deleted record that waits for its dead letter holds the start back, though later ones are done.
+	for _, done := range state.Finished(ShareGroup).Below(saved.List.End) {
+		if done.First <= progress.Start {
+			progress.Start = max(progress.Start, done.End)
+		}
+	}
 	for at := saved.List.Start; at <= progress.Start; at++ {
 		switch r := p.queue.records[at]; {
 		case r == nil || r.rejects > 0:

@@ -70,21 +70,11 @@ func (l *ShareLoad) prepare(c *Client) {
 			}
 		}
 	})
-	group := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: checks.ShareGroup}
-	for _, set := range [][2]string{
+	c.configureGroup(checks.ShareGroup, [][2]string{
 		{config.ShareOffsetReset, "earliest"}, {config.ShareIsolation, "read_committed"}, {config.ShareDeliveryLimit, fmt.Sprint(l.Limit)},
 		{config.ShareMaxLocks, engine.Pick(c.Rand, "100", "2000")}, {config.ShareRedeliveryDelay, engine.Pick(c.Rand, "0", "0", "100")},
 		{config.DeadLetterTopic, checks.LetterTopic}, {config.DeadLetterCopy, engine.Pick(c.Rand, "true", "false")},
-	} {
-		group.Configs = append(group.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: set[0], Value: &set[1]})
-	}
-	for done := false; !done; c.Sleep(50 * ms) {
-		if k := c.AnyNode(); k != nil {
-			resp, err := k.Ask(&kmsg.IncrementalAlterConfigsRequest{Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{group}}, nil)
-			done = err == nil && resp.(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode == 0
-			k.Close()
-		}
-	}
+	})
 	for _, name := range l.topics {
 		for ; l.ids[name] == [16]byte{}; c.Sleep(20 * ms) {
 			if t := c.describe(name); t != nil {
@@ -146,5 +136,20 @@ func (l *ShareLoad) Finish() {
 	}
 	if !w.Run(within, func() bool { return l.running == 0 && !slices.ContainsFunc(w.Members, hasSessions) }) {
 		w.Fail("share sessions stay, with %d members left: %s", l.running, w.Describe())
+	}
+}
+
+// configureGroup sets configs of a group, given by name and value.
+func (c *Client) configureGroup(name string, configs [][2]string) {
+	group := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: name}
+	for _, set := range configs {
+		group.Configs = append(group.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: set[0], Value: &set[1]})
+	}
+	for done := false; !done; c.Sleep(50 * ms) {
+		if k := c.AnyNode(); k != nil {
+			resp, err := k.Ask(&kmsg.IncrementalAlterConfigsRequest{Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{group}}, nil)
+			done = err == nil && resp.(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode == 0
+			k.Close()
+		}
 	}
 }

@@ -44,7 +44,7 @@ func retentionStart(l *Log, now int64, cfg Config, since func(*segment) int64) (
 		case s.row.End.Pos == 0 && s.unsealed == nil:
 		case cfg.RetentionBytes >= 0 && rest >= cfg.RetentionBytes, cfg.RetentionAge >= 0 && age > cfg.RetentionAge.Milliseconds():
 			start = s.row.End.Offset
-		case cfg.RetentionAge >= 0 && -age > seal.PlausibleSpread && !s.warned:
+		case cfg.RetentionAge >= 0 && -age > max(seal.PlausibleSpread, cfg.Scheduled.Milliseconds()) && !s.warned:
 			s.warned = true
 			return start, s, s.time()
 		default:

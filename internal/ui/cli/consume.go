@@ -54,13 +54,15 @@ func consumeCommand() *cobra.Command {
 		Long: "Read records and print the value of each on a line, until Ctrl-C, --count or --until-end. With --group the command joins a consumer group: it shares the partitions with the other members and commits " +
 			"offsets. --from says where to begin. " + client.PositionHelp + ".\n\n" +
 			"With --share the command takes jobs from a queue: it joins a share group, and acknowledges each record once it is printed. A new share group begins at the end of a topic, unless its share.auto.offset.reset says otherwise.\n\n" +
+			"With --exec it is a worker. Each job is printed to the standard input of a new run of the command, whose lock is renewed meanwhile. " +
+			"Exit code 0 accepts the job, and any other releases it. The variables JOB_TOPIC, JOB_PARTITION, JOB_OFFSET and JOB_ATTEMPT describe it.\n\n" +
 			"With --until-end, a compacted topic's output can lack the keys that are written again after the end at which the command stops. To prevent it, pause compaction meanwhile with min.compaction.lag.ms=36500d: the lag counts from the records' own times, which may be old." +
 			"\n\nIn a --format, " + formatHelp + ". No newline follows by itself.",
 		Example: "  chronik consume orders --from yesterday --until-end\n  chronik consume orders -f '%p %o %k: %v\\n'\n  chronik consume orders -e -o json >orders.json    # chronik produce --input json writes them again",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c.topics = args
 			if !cmd.Flags().Changed("decode") {
-				c.schemas.on = c.format == "" && !strings.EqualFold(c.output, "json") && (cmd.Flags().Changed("registry") || onScreen(cmd.OutOrStdout()))
+				c.schemas.on = c.format == "" && !strings.EqualFold(c.output, "json") && (cmd.Flags().Changed("registry") || c.share.command == "" && onScreen(cmd.OutOrStdout()))
 			}
 			return c.run(cmd)
 		}}, c.options)
@@ -68,6 +70,7 @@ func consumeCommand() *cobra.Command {
 	f.StringVarP(&c.group, "group", "g", "", "read as a member of this consumer group")
 	f.StringVar(&c.share.group, "share", "", "take jobs as a member of this share group")
 	f.StringVar(&c.share.ack, "ack", "", "with --share, the answer to each record: accept (the default), release or reject")
+	f.StringVar(&c.share.command, "exec", "", "with --share, a shell command that does each job")
 	f.StringVar(&c.from, "from", "", "where to begin; default: start. With --group: start or end, for partitions without a committed offset")
 	f.StringVar(&c.until, "until", "", "stop before this position in each partition, or at its present end")
 	f.StringVar(&c.where, "where", "", "print only records with "+search.Help)
@@ -123,8 +126,11 @@ func (c *consuming) run(cmd *cobra.Command) error {
 	if err := c.readSelection(); err != nil {
 		return err
 	}
+	if cmd.Flags().Changed("exec") && strings.TrimSpace(c.share.command) == "" {
+		return errors.New("--exec is empty, which would accept every job undone: give a command")
+	}
 	options := c.groupOptions
-	if cmd.Flags().Changed("share") || c.share.ack != "" {
+	if cmd.Flags().Changed("share") || c.share.ack != "" || c.share.command != "" {
 		options = c.shareOptions
 	}
 	opts, err := options()

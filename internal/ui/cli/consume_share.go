@@ -18,8 +18,8 @@ import (
 
 // sharing is the part of chronik consume that takes jobs as a member of a share group.
 type sharing struct {
-	group, ack string // the flags
-	status     kgo.AckStatus
+	group, ack, command string // the flags
+	status              kgo.AckStatus
 	// failed is the error of an acknowledgement that the user has not heard of yet.
 	failed atomic.Pointer[error]
 }
@@ -31,6 +31,8 @@ func (c *consuming) shareOptions() ([]kgo.Opt, error) {
 	switch {
 	case sh.group == "":
 		return nil, errors.New("give the name of a share group: --share GROUP")
+	case sh.command != "" && sh.ack != "":
+		return nil, errors.New("--ack can't be used with --exec: the command's exit code is the answer")
 	case sh.status == 0:
 		return nil, fmt.Errorf("--ack is accept, release or reject, not %q", sh.ack)
 	case c.group != "" || len(c.partitions) > 0 || c.untilEnd:
@@ -45,7 +47,7 @@ func (c *consuming) shareOptions() ([]kgo.Opt, error) {
 	// A record that is taken and not printed uses up one of its deliveries. So nothing is fetched
 	// ahead. The client then asks one node at a time, and must not wait long at an idle one.
 	most := int32(500)
-	if c.count > 0 {
+	if c.count > 0 || sh.command != "" {
 		most = 1
 	}
 	return []kgo.Opt{kgo.ShareGroup(sh.group), kgo.ConsumeTopics(c.topics...), kgo.ShareMaxRecords(most), kgo.ShareMaxRecordsStrict(), kgo.FetchMaxWait(50 * time.Millisecond),
@@ -82,12 +84,12 @@ func (r *reader) noteAbsence(ctx context.Context) {
 	}
 }
 
-// takeJobs prints records, and acknowledges them once they are written.
+// takeJobs prints records or gives them to a command, and then acknowledges them.
 func (r *reader) takeJobs(ctx context.Context) error {
 	if err := r.checkQueue(ctx); err != nil {
 		return err
 	}
-	if r.c.count <= 0 && r.c.share.ack == "" {
+	if r.c.count <= 0 && r.c.share.ack == "" && r.c.share.command == "" {
 		r.s.note("jobs are accepted once they are printed, also if no program reads them: --count 1 takes one at a time")
 	}
 	watched, stop := context.WithCancel(ctx)
@@ -98,15 +100,11 @@ func (r *reader) takeJobs(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return r.interrupted()
 		}
-		fetches := r.source.PollRecords(ctx, max(r.c.count-r.printed, 0))
-		var err error
-		for rec := range fetches.RecordsAll() {
-			err = cmp.Or(err, r.print(ctx, rec))
-		}
-		if err = cmp.Or(err, r.flush()); err != nil {
+		fetches, status, err := r.doJobs(ctx)
+		if err != nil {
 			return errors.Join(err, r.acknowledge(ctx, kgo.AckRelease))
 		}
-		if err := r.acknowledge(ctx, r.c.share.status); err != nil {
+		if err := r.acknowledge(ctx, status); err != nil {
 			if r.finished() || ctx.Err() != nil {
 				return err
 			}
@@ -125,16 +123,39 @@ func (r *reader) takeJobs(ctx context.Context) error {
 	return nil
 }
 
+// doJobs polls once, and returns the answer to the jobs.
+func (r *reader) doJobs(ctx context.Context) (fetches kgo.Fetches, status kgo.AckStatus, err error) {
+	status = r.c.share.status
+	if r.c.share.command != "" {
+		fetches = r.source.PollRecords(ctx, 1)
+		for job := range fetches.RecordsAll() {
+			status, err = r.runJob(ctx, job)
+			job.Ack(status) // MarkAcks passes over a job that was renewed.
+		}
+		return fetches, status, err
+	}
+	fetches = r.source.PollRecords(ctx, max(r.c.count-r.printed, 0))
+	for rec := range fetches.RecordsAll() {
+		err = cmp.Or(err, r.print(ctx, rec))
+	}
+	return fetches, status, cmp.Or(err, r.flush())
+}
+
+// flushAcks sends the answers that were given, and returns the error of any that has failed.
+func (r *reader) flushAcks(ctx context.Context) error {
+	err := r.source.FlushAcks(ctx)
+	if failed := r.c.share.failed.Swap(nil); failed != nil {
+		return *failed
+	}
+	return err
+}
+
 // acknowledge answers for the last poll's records and waits for the outcome, also after Ctrl-C.
 func (r *reader) acknowledge(ctx context.Context, status kgo.AckStatus) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.c.timeout)
 	defer cancel()
 	r.source.MarkAcks(status)
-	err := r.source.FlushAcks(ctx)
-	if failed := r.c.share.failed.Swap(nil); failed != nil {
-		err = *failed
-	}
-	if err != nil {
+	if err := r.flushAcks(ctx); err != nil {
 		return fmt.Errorf("the last records may be delivered again, because their acknowledgement failed: %w", err)
 	}
 	return nil

@@ -18,7 +18,7 @@ import (
 func groupCommand() *cobra.Command {
 	o := &options{}
 	cmd := connected(&cobra.Command{Use: "group", Short: "Show consumer, share and streams groups, and move their offsets"}, o)
-	cmd.AddCommand(groupList(o), groupLags(o), groupDescribe(o), groupOffsets(o), groupSeek(o), groupDelete(o))
+	cmd.AddCommand(groupList(o), groupLags(o), groupDescribe(o), groupOffsets(o), groupSeek(o), groupRequeue(o), groupDelete(o))
 	return cmd
 }
 
@@ -75,6 +75,9 @@ func (s *session) showGroup(d client.GroupDetail) {
 		what = "streams group"
 	}
 	fmt.Fprintf(s.out, "%s %s: %s, protocol %s, coordinator %d, %d members, lag %s\n", what, d.Group, d.State, client.OrDash(d.Protocol), d.Coordinator, len(d.Members), lag)
+	if waiting := d.Waiting(); waiting != "" {
+		fmt.Fprintln(s.out, "waiting:", waiting)
+	}
 	for _, status := range d.Statuses {
 		fmt.Fprintln(s.out, "status:", status)
 	}

@@ -36,6 +36,8 @@ type producing struct {
 	keepPartitions bool
 	schemas        encoder
 	preview        bool
+	time           string
+	timestamp      func(written time.Time) time.Time // nil without --time
 	// partitions is how many the topic had when choose was last called, and 0 before.
 	partitions atomic.Int32
 }
@@ -82,6 +84,7 @@ func produceCommand() *cobra.Command {
 	f.StringSliceVar(&p.in.Columns, "columns", nil, "with --input csv, the names of the columns, separated by commas, if no row of the table has them")
 	f.StringVar(&p.in.CellSeparator, "cell-separator", "", `with --input csv, the character between cells, if it is not recognised; \t is a tab`)
 	f.StringVar(&p.in.KeyColumn, "key-column", "", "the column of a table, or the field of JSON objects, that has the key")
+	f.StringVar(&p.time, "time", "", "the timestamp of every record, which schedules it for share groups with a delivery delay: "+recordTimeHelp)
 	f.StringVar(&p.in.TimeColumn, "time-column", "", "the column or field that has the time")
 	f.StringVar(&p.in.TimeFormat, "time-format", "", "the form of these times, if it is not recognised: "+importer.TimeFormatHelp)
 	f.IntVar(&p.in.HeaderLine, "header-line", 0, "with --input csv, the line that has the names of the columns; those above it are left out")
@@ -115,6 +118,11 @@ func (p *producing) check() error {
 		return errors.New("--keep-partitions needs --input json: lines do not say where they came from")
 	case p.keepPartitions && p.partition >= 0:
 		return errors.New("give either --partition or --keep-partitions")
+	case p.time != "" && p.in.TimeColumn != "":
+		return errors.New("give either --time or --time-column")
+	case p.time != "":
+		p.timestamp, err = parseRecordTime(p.time, time.Now())
+		return err
 	}
 	return nil
 }
@@ -294,6 +302,9 @@ func (w *writer) send(ctx context.Context, r *kgo.Record) error {
 	if w.sent <= w.p.in.Skip {
 		return nil
 	}
+	if w.p.timestamp != nil {
+		r.Timestamp = w.p.timestamp(time.Now())
+	}
 	if w.takes.keeps > 0 && !r.Timestamp.IsZero() && time.Since(r.Timestamp) > w.takes.keeps {
 		w.s.note(fmt.Sprintf("some records are older than %s keeps them, and will be deleted soon: chronik topic alter %s --set retention.ms=-1 keeps them", w.p.topic, w.p.topic))
 	}
@@ -403,6 +414,9 @@ func (w *writer) explain(r *kgo.Record, err error) error {
 		return fmt.Errorf("%w (a compacted topic needs keys: %s; %s)", err, keyHelp, schemaHelp)
 	case errors.Is(err, kerr.InvalidRecord):
 		return fmt.Errorf("%w (%s)", err, schemaHelp)
+	case errors.Is(err, kerr.InvalidTimestamp) && r.Timestamp.After(time.Now()):
+		days := time.Until(r.Timestamp)/(24*time.Hour) + 2
+		return fmt.Errorf("%w (to allow times so far ahead, run: chronik topic alter %s --set message.timestamp.after.max.ms=%dd)", err, w.p.topic, days)
 	case errors.Is(err, kerr.PolicyViolation):
 		return fmt.Errorf("%w (a mirror is read-only until chronik link promote)", err)
 	case errors.Is(err, kerr.MessageTooLarge):

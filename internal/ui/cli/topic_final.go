@@ -25,6 +25,11 @@ func topicGrow(o *options) *cobra.Command {
 			if to < 1 {
 				return errors.New("--partitions is missing: give the number of partitions that the topic should have")
 			}
+			for _, name := range names {
+				for _, warning := range s.OrderWarnings(ctx, name) {
+					fmt.Fprintln(s.errs, "warning:", warning)
+				}
+			}
 			grow := s.Admin.ValidateUpdatePartitions
 			if !dry {
 				if !s.mayAct(&do) {

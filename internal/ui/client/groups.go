@@ -102,8 +102,12 @@ type PartitionLag struct {
 	Members   int    `json:"members,omitempty"` // how many members of a share group have it; Member is empty then
 	Error     string `json:"error,omitempty"`
 	// Limit names the bound that keeps the partition's records from a share group: see queueLimits.
-	Limit  string `json:"limit,omitempty"`
-	absent bool   // the partition does not exist
+	Limit string `json:"limit,omitempty"`
+	// Scheduled, Blocked and Risk are those of adminapi.Jobs.
+	Scheduled int64  `json:"scheduled,omitempty"`
+	Blocked   int64  `json:"blocked,omitempty"`
+	Risk      string `json:"risk,omitempty"`
+	absent    bool   // the partition does not exist
 }
 
 // fail records why the lag is unknown.

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
@@ -117,6 +118,9 @@ func (g shareGroup) detail(topics []kmsg.DescribeShareGroupOffsetsResponseGroupT
 			o := starts[p]
 			row := PartitionLag{Topic: topic, Partition: p, Committed: o.StartOffset, End: offsetOf(ends.Lookup(topic, p)), Lag: o.Lag,
 				Members: sharers[record.TopicPartition{Topic: topic, Partition: p}], Limit: limitOf(&o.UnknownTags)}
+			if jobs, err := adminapi.Get[adminapi.Jobs](&o.UnknownTags, adminapi.JobsTag); err == nil {
+				row.Scheduled, row.Blocked, row.Risk = jobs.Scheduled, jobs.Blocked, jobs.Risk
+			}
 			if err := kerr.ErrorForCode(o.ErrorCode); err != nil {
 				row.Committed, row.Lag, row.Error = -1, record.UnknownLag, err.Error()
 			}
@@ -128,7 +132,7 @@ func (g shareGroup) detail(topics []kmsg.DescribeShareGroupOffsetsResponseGroupT
 			}
 		}
 	}
-	d.Statuses = append(d.Statuses, limitStatuses(d.Partitions)...)
+	d.Statuses = slices.Concat(d.Statuses, limitStatuses(d.Partitions), riskStatuses(d.Partitions))
 	return d
 }
 

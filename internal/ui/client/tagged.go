@@ -30,7 +30,8 @@ func describeTagged[T any](ctx context.Context, s *Cluster, tag uint32, query an
 func executeTagged[T any](ctx context.Context, s *Cluster, tag uint32, command any, missing error) (*T, error) {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	adminapi.Put(&req.UnknownTags, tag, command)
-	cluster, err := kmsg.NewPtrDescribeClusterRequest().RequestWith(ctx, s.Client)
+	// The client reaches only the brokers in its metadata, which leave a sick node out.
+	cluster, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, s.Client)
 	if err != nil || len(cluster.Brokers) == 0 {
 		return nil, cmp.Or(err, missing)
 	}

@@ -70,6 +70,7 @@ type Console struct {
 	guard     *http.CrossOriginProtection
 	searches  chan struct{} // has an element for each search under way
 	exports   chan struct{} // and for each export
+	requeues  chan struct{} // and for the one run that queues dead letters again
 	followers seats
 	version   string // of the files below ui, for their addresses
 	templates templates
@@ -89,6 +90,7 @@ const maxForm = 1 << 20
 func New(n Node) *Console {
 	c := &Console{node: n, mux: http.NewServeMux(), guard: http.NewCrossOriginProtection(), searches: make(chan struct{}, 4)}
 	c.exports, c.templates.node = make(chan struct{}, maxExports), n
+	c.requeues = make(chan struct{}, 1)
 	c.people.start(n)
 	c.version = versionOf(ui)
 	c.routes()

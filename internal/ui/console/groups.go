@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
@@ -68,6 +69,7 @@ type groupPage struct {
 	Graphs *graphs
 	// MoreTasks counts the tasks that are left out.
 	MoreTasks int
+	Letters   string // the topic of a share group's dead letters
 }
 
 // groupRow is a partition that a group reads.
@@ -111,6 +113,9 @@ func group(r *request) (view, error) {
 	}
 	p := groupPage{GroupDetail: *g, Graphs: lagGraph(r, g), MoreTasks: max(len(g.Tasks)-5*perPage, 0)}
 	p.Tasks = p.Tasks[:len(p.Tasks)-p.MoreTasks]
+	if g.Type == client.ShareGroup {
+		p.Letters, _ = r.GroupConfig(r.ctx, g.Group, config.DeadLetterTopic) // Without it there is no button.
+	}
 	clients := map[string]string{}
 	for _, m := range g.Members {
 		clients[m.Member] = m.Client + " " + m.Host

@@ -52,7 +52,7 @@ func (c *Console) routes() {
 		{"/moves/cancel", planCancel, cancelMoves}, {"/transaction/abort", planAbort, abort}, {"/access/mode", planMode, setMode}, {"/user/delete", planDeleteUser, deleteUser},
 		{"/quota/change", planQuota, setQuota}, {"/group/offsets", planOffsets, moveOffsets}, {"/group/delete", planDeleteGroup, deleteGroup},
 		{"/node/drain", planDrain, drain}, {"/node/remove", planRemove, removeNode}, {"/topic/replicas", planReplicas, addReplicas},
-		{"/access/add", planAddACL, addACL}, {"/access/remove", planRemoveACL, removeACL},
+		{"/access/add", planAddACL, addACL}, {"/access/remove", planRemoveACL, removeACL}, {"/group/requeue", planRequeue, requeue},
 	} {
 		c.show(x.path, "confirm", x.plan)
 		c.do(x.path, x.do)

@@ -102,7 +102,7 @@ func planGrow(r *request) (view, error) {
 		return view{}, badRequest("%s has %d partitions: give a higher number", t.Name, t.Partitions)
 	}
 	return confirmView("Add partitions", "Topics", plan{What: fmt.Sprintf("Topic %s grows from %d to %d partitions. That can't be undone.", t.Name, t.Partitions, to),
-		Notes:  []string{"Keys then map to other partitions, so the order of a key's records is not kept across the change."},
+		Notes:  append(r.OrderWarnings(r.ctx, t.Name), "Keys then map to other partitions, so the order of a key's records is not kept across the change."),
 		Fields: [][2]string{{"name", t.Name}, {"partitions", fmt.Sprint(to)}, {"seen", seen(t)}}, Button: "Add " + times(to-t.Partitions, "partition", "partitions"),
 		Command: fmt.Sprintf("chronik topic grow %s --partitions %d --execute", t.Name, to), Back: string(path("/topic/partitions", "name", t.Name))}), nil
 }

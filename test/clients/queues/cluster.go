@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,7 +42,8 @@ func (c *cluster) start() error {
 		return err
 	}
 	var flags []string
-	for _, config := range []string{"authorizer.mode=enforce", "super.users=User:ANONYMOUS", "offsets.topic.num.partitions=1", "group.share.heartbeat.interval.ms=1000"} {
+	for _, config := range []string{"authorizer.mode=enforce", "super.users=User:ANONYMOUS", "offsets.topic.num.partitions=1", "group.share.heartbeat.interval.ms=1000",
+		"group.share.max.record.lock.duration.ms=3600000"} {
 		flags = append(flags, "--kafka-config", config)
 	}
 	if c.nodes, err = harness.New(os.Getenv("SERVER"), dir, 3, flags...); err != nil {
@@ -96,12 +98,17 @@ func (c *cluster) configure(ctx context.Context, group string) error {
 	if _, err := c.admin.CreateTopic(ctx, 1, 3, map[string]*string{"errors.deadletterqueue.group.enable": new("true")}, "dlq."+group); err != nil {
 		return err
 	}
-	req := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
-			{Name: "share.auto.offset.reset", Value: new("earliest")},
-			{Name: "errors.deadletterqueue.topic.name", Value: new("dlq." + group)},
-			{Name: "errors.deadletterqueue.copy.record.enable", Value: new("true")},
-		}}}}
+	return c.setGroup(ctx, group, "share.auto.offset.reset", "earliest",
+		"errors.deadletterqueue.topic.name", "dlq."+group, "errors.deadletterqueue.copy.record.enable", "true")
+}
+
+// setGroup sets configs of a group, given as pairs of a name and a value.
+func (c *cluster) setGroup(ctx context.Context, group string, configs ...string) error {
+	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group}
+	for pair := range slices.Chunk(configs, 2) {
+		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: pair[0], Value: &pair[1]})
+	}
+	req := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}}
 	resp, err := req.RequestWith(ctx, c.client)
 	if err != nil {
 		return err

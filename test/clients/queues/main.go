@@ -77,6 +77,12 @@ func run() error {
 	}
 	try("queue", all, func(ctx context.Context) error { return c.queue(ctx, all, c.direct, "jobs-direct") })
 	try("queue-one-address", all, func(ctx context.Context) error { return c.queue(ctx, all, c.front.Addr(), "jobs-front") })
+	try("queue-ordered", all[1:], func(ctx context.Context) error {
+		if err := c.ordered(ctx, all[1:], c.direct, "jobs-ordered-direct"); err != nil {
+			return err
+		}
+		return c.ordered(ctx, all[1:], c.front.Addr(), "jobs-ordered-front")
+	})
 	// The console consumer stays in one endless poll, in which it does not hear of a refused group.
 	try("queue-forbidden", all[1:], func(ctx context.Context) error { return c.forbidden(ctx, all[1:]) })
 	try("share-groups-tool", all[:1], func(ctx context.Context) error {

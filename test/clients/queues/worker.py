@@ -1,4 +1,5 @@
 """A member of a share group, as worker.go describes it. Arguments: user, password, brokers, group, topic."""
+import os
 import sys
 
 from confluent_kafka import AcknowledgeType, KafkaException, ShareConsumer
@@ -19,5 +20,5 @@ while True:
         elif kind == b"reject":
             consumer.acknowledge(job, AcknowledgeType.REJECT)
         else:
-            print(job.value().decode(), flush=True)
+            os.write(1, job.value() + b"\n")
             consumer.acknowledge(job, AcknowledgeType.ACCEPT)

@@ -1,0 +1,13 @@
+package adminapi
+
+// Jobs describes the unfinished records of a share group in one partition, if the group lets them wait
+// or keeps them.
+type Jobs struct {
+	// Scheduled counts those that wait for their time, and Blocked the others that wait for their key.
+	Scheduled int64 `json:"scheduled,omitempty"`
+	Blocked   int64 `json:"blocked,omitempty"`
+	// Risk is a share.Risk.
+	Risk string `json:"risk,omitempty"`
+	// Finished is a share.Finished.
+	Finished []byte `json:"finished,omitempty"`
+}

@@ -1,0 +1,73 @@
+package config
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// The configs with which a share group lets jobs wait, or keeps them. Kafka has none of them.
+const (
+	ShareOrder         = "share.order"
+	ShareDeliveryDelay = "share.delivery.delay.ms"
+	ShareKeep          = "share.keep.unfinished"
+)
+
+func jobDefs() []*Def {
+	const tenYears = 3650 * day
+	kept := &rule{accepts: "topics with their longest times, such as mails:30d,bills:90d", holds: func(v string) bool {
+		_, ok := ParseKept(v)
+		return ok
+	}}
+	return []*Def{
+		{Name: ShareOrder, Type: String, Default: "none", OneOf: []string{"none", "key"}, Extra: true,
+			Doc: "With key, a share group gets a record only after it has accepted or given up the earlier ones with the same key."},
+		{Name: ShareDeliveryDelay, Type: Long, Default: "-1", Min: -1, Max: float64(tenYears.Milliseconds()), Extra: true,
+			Doc: "How long after its timestamp a share group gets a record, in milliseconds. With -1, timestamps do not count."},
+		{Name: ShareKeep, Type: String, Extra: true, check: kept,
+			Doc: "The topics in which retention.ms removes no record that a share group has yet to finish, each with the age at which that ends. " +
+				"Setting it needs the permission AlterConfigs on these topics."},
+	}
+}
+
+// HasJobConfigs reports whether any of these configs is set on a group.
+func HasJobConfigs(set map[string]string) bool {
+	return slices.ContainsFunc([]string{ShareOrder, ShareDeliveryDelay, ShareKeep}, func(name string) bool {
+		_, ok := set[name]
+		return ok
+	})
+}
+
+// Kept is a value of share.keep.unfinished: the longest time for each topic.
+type Kept map[string]time.Duration
+
+// ParseKept reads such a value. ok is false if it is not valid.
+func ParseKept(value string) (kept Kept, ok bool) {
+	if strings.TrimSpace(value) == "" {
+		return nil, true
+	}
+	kept = Kept{}
+	for item := range strings.SplitSeq(value, ",") {
+		topic, longest, _ := strings.Cut(item, ":")
+		topic = strings.TrimSpace(topic)
+		d, err := ParseDuration(longest)
+		if err != nil || d <= 0 || topic == "" || strings.ContainsAny(topic, "* \"'[") || kept[topic] > 0 {
+			return nil, false
+		}
+		kept[topic] = d
+	}
+	return kept, true
+}
+
+// Topics returns the sorted names.
+func (k Kept) Topics() []string { return slices.Sorted(maps.Keys(k)) }
+
+// KeptOnly returns a value of share.keep.unfinished without the topics that are not allowed.
+func KeptOnly(value string, allowed func(topic string) bool) string {
+	items := slices.DeleteFunc(strings.Split(value, ","), func(item string) bool {
+		topic, _, _ := strings.Cut(item, ":")
+		return !allowed(strings.TrimSpace(topic))
+	})
+	return strings.Join(items, ",")
+}

@@ -1,0 +1,108 @@
+package sharefetch
+
+import (
+	"context"
+	"encoding/binary"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/partition/share"
+)
+
+// This file has what only groups with an order, a delivery delay or kept jobs need.
+
+func rulesOf(group config.Values) share.Rules {
+	rules := share.Rules{Ordered: group.String(config.ShareOrder) == "key"}
+	if group.Int(config.ShareDeliveryDelay) >= 0 {
+		rules.Timed = true
+		rules.After = group.Duration(config.ShareDeliveryDelay)
+	}
+	return rules
+}
+
+// Needs returns what a group with some configs needs of a topic's retention.
+func Needs(set map[string]string, topic string) partition.ShareNeeds {
+	if !config.HasJobConfigs(set) {
+		return partition.ShareNeeds{}
+	}
+	kept, _ := config.ParseKept(set[config.ShareKeep])
+	return partition.ShareNeeds{Keep: kept[topic], Rules: rulesOf(config.Layers{}.Group(set))}
+}
+
+// describeJobs returns nil if there is nothing to say.
+func describeJobs(s *partition.Shares, call *proxy.ShareCall) *adminapi.Jobs {
+	waiting := s.Waiting(call.Group)
+	jobs := adminapi.Jobs{Scheduled: waiting.Time, Blocked: waiting.Key, Risk: string(s.Risk(call.Group))}
+	if call.WithFinished {
+		s.Read(func(st *share.State, _ uint64) { jobs.Finished = st.Finished(call.Group) })
+	}
+	if waiting == (share.Waiting{}) && jobs.Risk == "" && len(jobs.Finished) == 0 {
+		return nil
+	}
+	return &jobs
+}
+
+// followLeaders sends an ordered group's acks again that have met a change of leaders in one-address
+// mode. Their client would drop them, and do the jobs again.
+func (op *shareRequest) followLeaders(ctx context.Context) {
+	if !op.config.Ordered || !op.rc.Mode.OneAddress || op.rc.FromPeer {
+		return
+	}
+	clk := op.e.env.Clock
+	ended := func(p *sharePart) bool { return request.CodeOf(p.ackErr) != kerr.NotLeaderForPartition.Code }
+	moved := slices.DeleteFunc(slices.Clone(op.parts), ended)
+	for late := clk.Now().Add(request.ReachWait); len(moved) > 0 && clk.Now().Before(late); {
+		if clock.Sleep(ctx, clk, request.ReachPause) != nil {
+			return
+		}
+		for _, p := range moved {
+			*p = sharePart{Partition: p.Partition, named: true, sent: p.sent, node: -1}
+		}
+		op.resolve(moved)
+		op.beginAcks(moved)
+		op.awaitAcks(ctx, moved)
+		tried := moved
+		moved = slices.DeleteFunc(slices.Clone(moved), ended)
+		for _, p := range tried {
+			if request.CodeOf(p.ackErr) == kerr.InvalidRecordState.Code {
+				p.ackErr = kerr.NotLeaderForPartition // The first try may have ended the locks.
+			}
+		}
+	}
+}
+
+// doubtSession ends the session of an ordered group's member who may have locks that it will never
+// answer. Behind one address it would keep the session, and their keys would wait for the locks to
+// expire. In its next session it gets these jobs again (share.Queue.Relock).
+func (op *shareRequest) doubtSession() {
+	if op.session == nil || !op.config.Ordered || !op.rc.Mode.OneAddress {
+		return
+	}
+	c := &op.e.sessions
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !op.session.ended.Load() {
+		c.end(op.session)
+	}
+}
+
+// sessionTag has the member's share.Via, in eight bytes, in a request that a node forwards.
+const sessionTag = 0x63_6876
+
+func (op *shareRequest) tellSession(tags *kmsg.Tags) {
+	tags.Set(sessionTag, binary.BigEndian.AppendUint64(nil, uint64(op.member.Via)))
+}
+
+func (op *shareRequest) hearSession(tags *kmsg.Tags) {
+	if via, _ := adminapi.Bytes(tags, sessionTag); op.rc.FromPeer && len(via) == 8 {
+		op.member.Via = int64(binary.BigEndian.Uint64(via))
+	}
+}

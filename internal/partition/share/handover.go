@@ -1,0 +1,171 @@
+package share
+
+import (
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+)
+
+// Doubt says that earlier leaders may have locked or delayed records, of which this one knows nothing.
+type Doubt struct {
+	Below int64         // the records have lower offsets
+	Since time.Duration // those leaders had ended by this time
+}
+
+// HandoverTime is how long a new leader expects its predecessor's Handover.
+const HandoverTime = 500 * time.Millisecond
+
+// doubtLasts returns how long a group gets none of the records that are in doubt.
+func (s Settings) doubtLasts() time.Duration {
+	switch {
+	case s.Ordered:
+		return s.LockDuration
+	case s.Delay > 0:
+		return HandoverTime
+	}
+	return 0
+}
+
+// SetDoubt holds the records of earlier terms back, as far as the settings need that.
+func (q *Queue) SetDoubt(d Doubt, now time.Duration) {
+	q.doubt = d
+	q.endDoubt(now)
+}
+
+func (q *Queue) doubtEnd() time.Duration { return q.doubt.Since + q.Settings.doubtLasts() }
+
+func (q *Queue) endDoubt(now time.Duration) {
+	if q.doubt.Below > 0 && now >= q.doubtEnd() {
+		q.doubt = Doubt{}
+	}
+}
+
+// Handover is what a leader tells its successor once its term has ended. Its times count from that
+// moment. It is encoded as signed varints, with durations in nanoseconds:
+//
+//	term, the two numbers of the doubt, then for each group:
+//	    id, the three numbers of its stamp, lock duration, delivery limit, most locks, delay, ordered
+//	    number of holds, then for each: first offset, number of offsets, reason, again, via, member, until
+//	    number of delays, then for each: first offset, number of offsets, until, count
+type Handover struct {
+	Term   uint64
+	Doubt  Doubt
+	Groups []GroupHandover
+}
+
+// GroupHandover has a group's delays, and its locks if it is ordered.
+type GroupHandover struct {
+	Group string
+	// Settings has those that end locks and delays. They count until a member brings the present ones.
+	Settings Settings
+
+	begun  Stamp
+	holds  []run[hold]
+	delays []delay
+}
+
+// Add adds what the successor must know of a queue.
+func (h *Handover) Add(q *Queue, now time.Duration) {
+	g := GroupHandover{Group: q.id, Settings: q.Settings, begun: q.group.begun}
+	for r := range q.holds.all() {
+		if r.v.why == locked && q.Settings.Ordered || r.v.why == settling && q.Settings.Delay > 0 {
+			r.v.until -= now
+			g.holds = append(g.holds, r)
+		}
+	}
+	for _, d := range q.delays {
+		d.until -= now
+		g.delays = append(g.delays, d)
+	}
+	if len(g.holds)+len(g.delays) > 0 {
+		h.Groups = append(h.Groups, g)
+	}
+}
+
+// Inherit takes over the locks and delays of a handover that has arrived at some time. It passes over
+// records that were finished or delivered meanwhile.
+func (q *Queue) Inherit(g *GroupHandover, arrived time.Duration) {
+	if g.begun != q.group.begun {
+		return
+	}
+	for _, r := range g.holds {
+		r.v.until = max(arrived+r.v.until, 1)
+		for m, ok := q.available(r.first, r.end); ok; m, ok = q.available(m.End, r.end) {
+			if r.v.why == locked {
+				q.setHold(m.First, m.End, r.v)
+			} else if m.Count > 0 { // Its release may have been committed in the last moment.
+				q.inheritDelay(m, arrived)
+			}
+		}
+	}
+	for _, d := range g.delays {
+		for m, ok := q.available(d.first, d.end); ok; m, ok = q.available(m.End, d.end) {
+			q.inheritDelay(m, arrived+d.until-g.Settings.delayAfter(d.count))
+		}
+	}
+}
+
+func (q *Queue) inheritDelay(m Mark, began time.Duration) {
+	if began+q.Settings.delayAfter(m.Count) > 0 {
+		q.barred.set(m.First, m.End, true)
+		q.delay(m, began)
+	}
+}
+
+func appendNumbers(b []byte, numbers ...int64) []byte {
+	for _, n := range numbers {
+		b = kbin.AppendVarlong(b, n)
+	}
+	return b
+}
+
+// Encode returns the message.
+func (h *Handover) Encode() []byte {
+	b := appendNumbers(nil, int64(h.Term), h.Doubt.Below, int64(h.Doubt.Since))
+	for _, g := range h.Groups {
+		b = kbin.AppendVarintString(b, g.Group)
+		b = appendNumbers(b, int64(g.begun.Log), int64(g.begun.Term), int64(g.begun.Sequence))
+		b = appendNumbers(b, int64(g.Settings.LockDuration), int64(g.Settings.DeliveryLimit), g.Settings.MaxLocks, int64(g.Settings.Delay))
+		b = kbin.AppendBool(b, g.Settings.Ordered)
+		b = appendNumbers(b, int64(len(g.holds)))
+		for _, r := range g.holds {
+			b = appendNumbers(b, r.first, r.end-r.first, int64(r.v.why))
+			b = kbin.AppendBool(b, r.v.again)
+			b = appendNumbers(b, r.v.via)
+			b = kbin.AppendVarintString(b, r.v.member)
+			b = appendNumbers(b, int64(r.v.until))
+		}
+		b = appendNumbers(b, int64(len(g.delays)))
+		for _, d := range g.delays {
+			b = appendNumbers(b, d.first, d.end-d.first, int64(d.until), int64(d.count))
+		}
+	}
+	return b
+}
+
+// DecodeHandover decodes the result of Handover.Encode.
+func DecodeHandover(b []byte) (*Handover, error) {
+	r := kbin.Reader{Src: b}
+	duration := func() time.Duration { return time.Duration(r.Varlong()) }
+	h := &Handover{Term: uint64(r.Varlong()), Doubt: Doubt{r.Varlong(), duration()}}
+	for len(r.Src) > 0 && r.Ok() {
+		g := GroupHandover{Group: r.VarintString()}
+		g.begun = Stamp{uint64(r.Varlong()), uint64(r.Varlong()), uint64(r.Varlong())}
+		g.Settings = Settings{LockDuration: duration(), DeliveryLimit: int16(r.Varlong()), MaxLocks: r.Varlong(), Delay: duration()}
+		g.Settings.Ordered = r.Bool()
+		for n := r.Varlong(); n > 0 && r.Ok(); n-- {
+			first := r.Varlong()
+			end := first + r.Varlong()
+			g.holds = append(g.holds, run[hold]{first, end, hold{reason(r.Varlong()), r.Bool(), r.Varlong(), r.VarintString(), duration()}})
+		}
+		for n := r.Varlong(); n > 0 && r.Ok(); n-- {
+			first := r.Varlong()
+			g.delays = append(g.delays, delay{first, first + r.Varlong(), duration(), int16(r.Varlong())})
+		}
+		h.Groups = append(h.Groups, g)
+	}
+	if !r.Ok() {
+		return nil, errEncoding
+	}
+	return h, nil
+}

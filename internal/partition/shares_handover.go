@@ -1,0 +1,129 @@
+package partition
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/partition/share"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+)
+
+// Locks and delays are not replicated. A replica that ceases to lead sends them to the others, and
+// the next leader takes them over. Until then, and if the message never comes, that leader treats the
+// records of earlier terms as in doubt (share.Doubt).
+
+// handoverKept is how long a replica keeps a handover in case it is elected.
+const handoverKept = 10 * time.Second
+
+type receivedHandover struct {
+	*share.Handover
+	arrived time.Time
+}
+
+// unsentLocks are locks of which their member will not hear if the term ends first.
+type unsentLocks struct {
+	member string
+	marks  []share.Mark
+	again  bool // they come from share.Queue.Relock
+}
+
+// takeBack undoes some of these locks.
+func (q *shareQueue) takeBack(u *unsentLocks, marks []share.Mark) {
+	if u.again {
+		q.UndoRelock(u.member, marks)
+	} else {
+		q.Unlock(u.member, marks)
+	}
+}
+
+// forget is called when the locks were taken back, or may reach their member.
+func (q *shareQueue) forget(u *unsentLocks) {
+	q.unsent = slices.DeleteFunc(q.unsent, func(x *unsentLocks) bool { return x == u })
+}
+
+// handOver sends the locks and delays of a term that has ended. Older releases ignore the message.
+func (s *Shares) handOver(l *shareLead) {
+	r := s.p.raft()
+	if r == nil || s.p.st.shares.Empty() {
+		return
+	}
+	now := s.now(l)
+	h := share.Handover{Term: l.term, Doubt: share.Doubt{Below: l.doubt.Below, Since: l.doubt.Since - now}}
+	for _, id := range slices.Sorted(maps.Keys(l.queues)) {
+		q := l.queues[id]
+		for _, u := range q.unsent {
+			q.takeBack(u, u.marks)
+		}
+		h.Add(q.Queue, now)
+	}
+	s.after = append(s.after, func() {
+		body := h.Encode()
+		for _, peer := range r.Peers() {
+			peer.Send(transport.KindHandover, body)
+		}
+	})
+}
+
+// receive takes the message of handOver, which may come before or after this replica is elected.
+func (s *Shares) receive(body []byte) {
+	h, err := share.DecodeHandover(body)
+	if err != nil {
+		s.p.logger.Warn("the former leader's locks of share groups can't be read", "error", err)
+		return
+	}
+	s.lock()
+	defer s.unlock()
+	if s.received != nil && s.received.Term >= h.Term {
+		return
+	}
+	term := h.Term
+	s.received = &receivedHandover{h, s.p.m.cfg.Clock.Now()}
+	s.p.m.cfg.Clock.AfterFunc(handoverKept, func() {
+		s.lock()
+		defer s.unlock()
+		if s.received != nil && s.received.Term == term {
+			s.received = nil
+		}
+	})
+	if s.dropEnded(); s.lead != nil {
+		s.inherit(s.lead)
+	}
+}
+
+// inherit takes the received handover over, if no other leader has served in between. Each leader
+// commits an entry before it serves, so the log shows that.
+func (s *Shares) inherit(l *shareLead) {
+	h := s.received
+	if h == nil || l.inherited || h.Term != s.priorTerm || s.p.st.term != l.term {
+		return
+	}
+	s.received = nil
+	l.inherited = true
+	arrived := h.arrived.Sub(l.began)
+	l.doubt = share.Doubt{Below: h.Doubt.Below, Since: min(arrived+h.Doubt.Since, 0)}
+	for i := range h.Groups {
+		g := &h.Groups[i]
+		if q, err := s.openQueue(l, g.Group, g.Settings); err == nil {
+			q.Inherit(g, arrived)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(l.queues)) {
+		q := l.queues[id]
+		q.SetDoubt(l.doubt, s.now(l))
+		s.changed(q, nil)
+		for _, w := range q.waiters { // Any of their members may have locks now.
+			w.fire()
+		}
+	}
+}
+
+// refusal returns the error for acks without locks. While the locks may still arrive, it lets the sender
+// try again.
+func (s *Shares) refusal(q *shareQueue, notLocked error) error {
+	if l := q.lead; q.Settings.Ordered && !l.inherited && l.doubt.Below > 0 && s.now(l) < share.HandoverTime {
+		return multiraft.ErrNotLeader
+	}
+	return notLocked
+}

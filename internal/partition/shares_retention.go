@@ -1,0 +1,101 @@
+package partition
+
+import (
+	"math"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/partition/share"
+	"github.com/chronik-go/chronik/internal/storage/segment"
+)
+
+// ShareNeeds says how long a share group needs the unfinished records of a topic.
+type ShareNeeds struct {
+	// Keep is the age up to which retention by time leaves them, 0 if the group does not ask for that.
+	Keep  time.Duration
+	Rules share.Rules
+}
+
+// under returns the retention of these records in a topic with the retention r.
+func (n ShareNeeds) under(r Retention) Retention {
+	if r.Age >= 0 {
+		r.Age = max(r.Age, n.Keep)
+	}
+	return r
+}
+
+func (s *Shares) needs(group string) ShareNeeds {
+	if s.p.m.cfg.ShareNeeds == nil {
+		return ShareNeeds{}
+	}
+	return s.p.m.cfg.ShareNeeds(group, s.p.topic)
+}
+
+// Retained returns the offset at which the log may start under a topic's retention, without the
+// records that share groups keep. startUnder returns the start that a retention alone asks for.
+func (s *Shares) Retained(r Retention, startUnder func(Retention) int64) int64 {
+	start := startUnder(r)
+	if start <= s.p.LogStart() {
+		return start
+	}
+	var groups []string
+	s.Read(func(st *share.State, _ uint64) { groups = st.Groups() })
+	for _, id := range groups {
+		longer := s.needs(id).under(r)
+		if longer == r {
+			continue
+		}
+		if at, _, err := s.Progress(id); err == nil && at.Start < start {
+			start = min(start, max(at.Start, startUnder(longer)))
+		}
+	}
+	return start
+}
+
+// Risk returns the config that will soon remove unfinished records of a group, if any will. It looks
+// only after groups that keep their records or let them wait.
+func (s *Shares) Risk(group string) share.Risk {
+	needs := s.needs(group)
+	if needs == (ShareNeeds{}) {
+		return share.NoRisk
+	}
+	at, _, err := s.Progress(group)
+	if err != nil {
+		return share.NoRisk
+	}
+	cfg := s.p.m.topicConfig(s.p.topic)
+	return needs.risk(cfg.Retention(), func(r Retention) bool { return at.Lag > 0 && s.startUnder(r) > at.Start })
+}
+
+// risk decides Shares.Risk. removes says whether a retention would remove an unfinished record now.
+// The warning comes at half of the size, which a burst fills quickly, and at four fifths of the time
+// that a due record has.
+func (n ShareNeeds) risk(topic Retention, removes func(Retention) bool) share.Risk {
+	r := n.under(topic)
+	switch {
+	case r.Bytes >= 0 && removes(Retention{Bytes: r.Bytes / 2, Age: -1}):
+		return share.SizeRisk
+	case r.Age < 0:
+		return share.NoRisk
+	case n.Rules.After >= r.Age:
+		return share.DelayRisk
+	case removes(Retention{Bytes: -1, Age: r.Age - (r.Age-n.Rules.After)/5}):
+		return share.AgeRisk
+	}
+	return share.NoRisk
+}
+
+// startUnder returns the log start that a retention asks for, as far as that is known without waiting
+// for the bucket.
+func (s *Shares) startUnder(r Retention) (start int64) {
+	now := s.p.m.cfg.Clock.Now()
+	view, noBucket := s.p.tier.view()
+	_ = s.p.store.With(func(l *segment.Log) error {
+		if noBucket == nil && l.State().Start > s.p.LogStart() {
+			start, _ = view.Retained(r.InBucket(now, segment.Uploads{Log: l}.BytesFrom(view.List.End)))
+		} else {
+			start = l.RetentionStart(now, segment.Config{RetentionBytes: r.Bytes, RetentionAge: r.Age, Scheduled: math.MaxInt64})
+		}
+		return nil
+	})
+	return start
+}

@@ -1,0 +1,102 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// stopTime is how long a command has to end after SIGTERM.
+const stopTime = 5 * time.Second
+
+// runJob gives a job to the command of --exec, and returns the answer to it. An error ends the worker.
+func (r *reader) runJob(ctx context.Context, job *kgo.Record) (kgo.AckStatus, error) {
+	var input bytes.Buffer
+	r.out.Reset(&input)
+	if err := errors.Join(r.print(ctx, job), r.out.Flush()); err != nil {
+		return kgo.AckRelease, err
+	}
+	running, stop := context.WithCancelCause(context.WithoutCancel(ctx))
+	cmd := shellCommand(running, r.c.share.command)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = &input, r.s.out, r.s.errs
+	cmd.WaitDelay = stopTime
+	cmd.Env = append(os.Environ(), "JOB_TOPIC="+job.Topic, fmt.Sprint("JOB_PARTITION=", job.Partition),
+		fmt.Sprint("JOB_OFFSET=", job.Offset), fmt.Sprint("JOB_ATTEMPT=", job.DeliveryCount()))
+
+	var watchers sync.WaitGroup
+	watchers.Go(func() { stop(r.keepLock(running, job)) })
+	watchers.Go(func() { stop(r.awaitSecondSignal(ctx, running)) })
+	err := cmd.Run()
+	if running.Err() != nil {
+		killChildren(cmd)
+		err = fmt.Errorf("the command was stopped: %w", context.Cause(running))
+	}
+	stop(nil)
+	watchers.Wait()
+
+	status, fatal := judgeExit(err, cmd.ProcessState.ExitCode(), cmd.Process != nil)
+	if fatal {
+		return status, fmt.Errorf("--exec can't run its command, so no further job is taken: %w", err)
+	}
+	if status == kgo.AckRelease {
+		fmt.Fprintf(r.s.errs, "%s-%d@%d, attempt %d: %v\n", job.Topic, job.Partition, job.Offset, job.DeliveryCount(), err)
+	}
+	return status, nil
+}
+
+// judgeExit returns the answer to a job by the outcome of its command. fatal says that the command can't
+// be run at all, so that it would use up the attempts of all jobs. Shells say that with 126 and 127.
+func judgeExit(err error, code int, started bool) (status kgo.AckStatus, fatal bool) {
+	if err == nil || errors.Is(err, exec.ErrWaitDelay) { // It has succeeded, and left a process behind.
+		return kgo.AckAccept, false
+	}
+	return kgo.AckRelease, !started || code == 126 || code == 127
+}
+
+// keepLock renews a job's lock until ctx ends. After a failure it returns the error shortly before the
+// lock ends, because the job then goes to another worker.
+func (r *reader) keepLock(ctx context.Context, job *kgo.Record) error {
+	until := job.AcquisitionDeadline()
+	lock := time.Until(until)
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(lock / 3):
+		}
+		asked := time.Now()
+		held, cancel := context.WithDeadline(ctx, until.Add(-lock/6))
+		job.Ack(kgo.AckRenew)
+		if err := r.flushAcks(held); err != nil {
+			<-held.Done()
+			cancel()
+			return fmt.Errorf("its lock can't be renewed: %w", err)
+		}
+		cancel()
+		until = asked.Add(lock)
+	}
+}
+
+// awaitSecondSignal lets a command finish after the signal that has ended worker. It returns at the
+// next signal, or once running ends.
+func (r *reader) awaitSecondSignal(worker, running context.Context) error {
+	select {
+	case <-running.Done():
+		return nil
+	case <-worker.Done():
+	}
+	second, stop := signal.NotifyContext(running, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	r.s.note("waiting for the running job: another Ctrl-C stops it")
+	<-second.Done()
+	return errors.New("the worker was interrupted")
+}

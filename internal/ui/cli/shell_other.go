@@ -1,0 +1,16 @@
+//go:build !unix
+
+package cli
+
+import (
+	"context"
+	"os/exec"
+)
+
+// shellCommand returns a command that runs a line in the shell. It is killed when ctx ends.
+func shellCommand(ctx context.Context, line string) *exec.Cmd {
+	return exec.CommandContext(ctx, "cmd", "/C", line)
+}
+
+// killChildren does nothing, because there are no process groups here.
+func killChildren(*exec.Cmd) {}

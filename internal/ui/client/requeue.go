@@ -1,0 +1,293 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// RequeuedSuffix follows a group's name in that of its bookmark: a share group without members, whose
+// starts say how far the dead letters were queued again. Unlike committed offsets they never expire.
+const RequeuedSuffix = ".requeued"
+
+const (
+	// bookmarkEvery is how many jobs a run repeats at most after it was killed.
+	bookmarkEvery = 100
+	// maxSeenLetters bounds the letters that are remembered to recognise those that were written twice.
+	maxSeenLetters = 100_000
+)
+
+// Requeued counts the dead letters of a group that were not queued before.
+type Requeued struct {
+	Letters string           `json:"letters"` // their topic
+	Jobs    map[string]int64 `json:"jobs"`    // that are queued again, by topic
+	// Gone counts the letters that have no copy of a job that was deleted, or name a topic that the group
+	// does not read.
+	Gone int64 `json:"gone"`
+}
+
+// RequeueOptions returns the options for the producer of Requeue.
+func RequeueOptions() []kgo.Opt {
+	return []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytes(config.MaxBatchBytes)}
+}
+
+// requeuing is a run of Requeue.
+type requeuing struct {
+	*Cluster
+	Requeued
+	group    GroupDetail
+	producer *kgo.Client
+	seen     map[letterOrigin]bool
+}
+
+// Requeue writes the jobs of a share group's new dead letters to the partitions that they came from,
+// and moves the bookmark. Without a producer it only counts them. The counts are valid after an error too.
+func (s *Cluster) Requeue(ctx context.Context, group string, producer *kgo.Client) (Requeued, error) {
+	r := requeuing{Cluster: s, Requeued: Requeued{Jobs: map[string]int64{}}, producer: producer, seen: map[letterOrigin]bool{}}
+	// Jobs that die again meanwhile have their letters behind these ends.
+	ends, err := r.prepare(ctx, group)
+	if err == nil && producer != nil {
+		err = r.beginBookmark(ctx, ends)
+	}
+	for _, end := range ends.All {
+		if err == nil {
+			err = r.partition(ctx, end.Partition, end.Log)
+		}
+	}
+	return r.Requeued, err
+}
+
+// prepare looks up the group, and the ends of its letters' topic.
+func (r *requeuing) prepare(ctx context.Context, group string) (Places, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
+	found, err := r.DescribeGroups(ctx, []string{group})
+	if err != nil {
+		return Places{}, err
+	}
+	if len(found) == 0 || found[0].Type != ShareGroup {
+		return Places{}, fmt.Errorf("%s is no share group: chronik group list --type share shows them", group)
+	}
+	r.group = found[0]
+	if r.Letters, err = r.GroupConfig(ctx, group, config.DeadLetterTopic); err != nil {
+		return Places{}, err
+	}
+	if r.Letters == "" {
+		return Places{}, fmt.Errorf("%s has no dead letters, because its %s is not set", group, config.DeadLetterTopic)
+	}
+	return r.Lookup(ctx, r.Letters, "end", nil)
+}
+
+// GroupConfig returns the value of a group's config.
+func (s *Cluster) GroupConfig(ctx context.Context, group, name string) (string, error) {
+	set, err := s.Configs(ctx, Owner{kmsg.ConfigResourceTypeGroupConfig, group, config.Groups}, []string{name}, false)
+	if err != nil || len(set) == 0 || set[0].Value == nil {
+		return "", err
+	}
+	return strings.TrimSpace(*set[0].Value), nil
+}
+
+var errLastLetter = errors.New("the later letters are for the next run")
+
+// partition deals with the letters of one partition. The jobs are written one by one, so that the
+// bookmark is exact after any refusal.
+func (r *requeuing) partition(ctx context.Context, partition int32, log Extent) error {
+	marks, err := r.bookmark(ctx)
+	saved := max(marks[partition], log.Start)
+	next := saved
+	if err != nil || next >= log.End {
+		return err
+	}
+	save := func() error {
+		err := r.moveBookmark(ctx, partition, saved, next)
+		if err == nil {
+			saved = next
+		}
+		return err
+	}
+	if err := save(); err != nil { // No job is written without the permission for this.
+		return err
+	}
+	err = r.Scan(ctx, Newest{Topic: r.Letters, Partitions: []int32{partition}, Before: map[int32]int64{partition: next}, Forward: true}, func(letter *kgo.Record) error {
+		if letter.Offset >= log.End {
+			return errLastLetter
+		}
+		if err := ctx.Err(); err != nil || letter.Offset < next {
+			return err
+		}
+		if err := r.letter(ctx, letter); err != nil {
+			return fmt.Errorf("the letter at offset %d of %s: %w\nTo leave it out, run: chronik group seek %s --topic %s --partition %d --to %d --execute",
+				letter.Offset, PartitionName(r.Letters, partition), err, Quoted(r.bookmarkName()), r.Letters, partition, letter.Offset+1)
+		}
+		if next = letter.Offset + 1; next-saved >= bookmarkEvery {
+			return save()
+		}
+		return nil
+	})
+	if errors.Is(err, errLastLetter) {
+		err = nil
+	}
+	return cmp.Or(save(), err)
+}
+
+func (r *requeuing) bookmarkName() string { return r.group.Group + RequeuedSuffix }
+
+// steady returns a context for a step that Ctrl-C must not leave in doubt.
+func (r *requeuing) steady(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(ctx), r.Timeout)
+}
+
+// bookmark returns the offset of the first letter that was not queued, for the partitions that have one.
+func (r *requeuing) bookmark(ctx context.Context) (map[int32]int64, error) {
+	ctx, cancel := r.steady(ctx)
+	defer cancel()
+	starts, err := r.shareOffsets(ctx, r.bookmarkName())
+	if err = cmp.Or(err, starts.Error()); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, r.aboutBookmark(err)
+	}
+	marks := map[int32]int64{}
+	for partition, start := range starts[r.Letters] {
+		if start.At >= 0 {
+			marks[partition] = start.At
+		}
+	}
+	return marks, nil
+}
+
+// beginBookmark gives the bookmark its missing partitions all at once. The coordinator would let it begin
+// at the end of those that are left out.
+func (r *requeuing) beginBookmark(ctx context.Context, all Places) error {
+	marks, err := r.bookmark(ctx)
+	starts := kadm.Offsets{}
+	for _, p := range all.All {
+		if _, known := marks[p.Partition]; !known {
+			starts.AddOffset(r.Letters, p.Partition, p.Log.Start, -1)
+		}
+	}
+	if err != nil || len(starts) == 0 {
+		return err
+	}
+	return r.setBookmark(ctx, starts)
+}
+
+// moveBookmark moves the bookmark on, unless another run has moved it.
+func (r *requeuing) moveBookmark(ctx context.Context, partition int32, from, to int64) error {
+	if r.producer == nil {
+		return nil
+	}
+	marks, err := r.bookmark(ctx)
+	if err != nil {
+		return err
+	}
+	if marks[partition] > from {
+		return errors.New("another run queues the same letters, or the oldest were just deleted: run the command again later")
+	}
+	starts := kadm.Offsets{}
+	starts.AddOffset(r.Letters, partition, to, -1)
+	return r.setBookmark(ctx, starts)
+}
+
+func (r *requeuing) setBookmark(ctx context.Context, starts kadm.Offsets) error {
+	ctx, cancel := r.steady(ctx)
+	defer cancel()
+	outcomes, err := r.setStarts(ctx, r.bookmarkName(), starts)
+	if err = cmp.Or(err, outcomes.Error()); err != nil {
+		return r.aboutBookmark(err)
+	}
+	return nil
+}
+
+func (r *requeuing) aboutBookmark(err error) error {
+	return fmt.Errorf("group %s, which remembers the letters that were queued: %w", r.bookmarkName(), err)
+}
+
+// letter queues the job of a letter, if that is the group's.
+func (r *requeuing) letter(ctx context.Context, letter *kgo.Record) error {
+	from, headers, ok := readLetter(letter)
+	if !ok || from.group != r.group.Group || r.seen[from] {
+		return nil
+	}
+	if len(r.seen) >= maxSeenLetters {
+		clear(r.seen)
+	}
+	r.seen[from] = true
+	// Whoever may write to the letters' topic must not reach other topics through this user.
+	if !slices.ContainsFunc(r.group.Partitions, func(p PartitionLag) bool { return p.Topic == from.topic && p.Partition == from.partition }) {
+		r.Gone++
+		return nil
+	}
+	ctx, cancel := r.steady(ctx)
+	defer cancel()
+	job := &kgo.Record{Key: letter.Key, Value: letter.Value, Headers: headers}
+	if job.Key == nil && job.Value == nil && len(headers) == 0 {
+		var err error
+		if job, err = r.original(ctx, from, letter.Timestamp); err != nil {
+			return err
+		}
+	}
+	if job == nil {
+		r.Gone++
+		return nil
+	}
+	if r.producer != nil {
+		again := &kgo.Record{Topic: from.topic, Partition: from.partition, Key: job.Key, Value: job.Value, Headers: job.Headers}
+		if err := r.producer.ProduceSync(ctx, again).FirstErr(); err != nil {
+			return fmt.Errorf("writing to %s: %w", from.topic, err)
+		}
+	}
+	r.Jobs[from.topic]++
+	return nil
+}
+
+var errFirstRecord = errors.New("one record is enough")
+
+// original returns the job of a letter without a copy, or nil if it is deleted. A record that is much
+// younger than the letter belongs to a later topic of the same name.
+func (r *requeuing) original(ctx context.Context, from letterOrigin, died time.Time) (job *kgo.Record, err error) {
+	at := Newest{Topic: from.topic, Partitions: []int32{from.partition}, Before: map[int32]int64{from.partition: from.offset}, Forward: true}
+	err = r.Scan(ctx, at, func(rec *kgo.Record) error {
+		if rec.Offset == from.offset && rec.Timestamp.Before(died.Add(time.Minute)) {
+			job = rec
+		}
+		return errFirstRecord
+	})
+	if errors.Is(err, errFirstRecord) {
+		err = nil
+	}
+	return job, err
+}
+
+// letterOrigin names the job of a dead letter.
+type letterOrigin struct {
+	group, topic string
+	partition    int32
+	offset       int64
+}
+
+// readLetter returns a letter's origin, and the job's own headers. The cluster's headers come last, so
+// they win over those that a job has brought along.
+func readLetter(letter *kgo.Record) (from letterOrigin, own []kgo.RecordHeader, ok bool) {
+	says := map[string]string{}
+	for _, h := range letter.Headers {
+		if name, ok := strings.CutPrefix(h.Key, "__dlq.errors."); ok {
+			says[name] = string(h.Value)
+		} else {
+			own = append(own, h)
+		}
+	}
+	partition, noPartition := strconv.ParseInt(says["partition"], 10, 32)
+	offset, noOffset := strconv.ParseInt(says["offset"], 10, 64)
+	return letterOrigin{says["group"], says["topic"], int32(partition), offset}, own, noPartition == nil && noOffset == nil
+}

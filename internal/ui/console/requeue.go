@@ -1,0 +1,57 @@
+package console
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+// planRequeue shows how many jobs of a share group's dead letters would be queued again.
+func planRequeue(r *request) (view, error) {
+	name := r.FormValue("name")
+	counts, err := r.Requeue(r.ctx, name, nil)
+	if err != nil {
+		return view{}, failure{400, err}
+	}
+	p := plan{
+		What:   fmt.Sprintf("The jobs of the dead letters of group %s in %s are queued again.", visible(name), counts.Letters),
+		Notes:  []string{"Every group that reads their topics gets them. Letters that were queued before are left out."},
+		Head:   []string{"Topic", "Jobs#"},
+		Fields: [][2]string{{"name", name}}, Button: "Queue them again",
+		Command: "chronik group requeue " + quote(name) + " --execute", Back: string(path("/group", "name", name)),
+	}
+	for _, topic := range slices.Sorted(maps.Keys(counts.Jobs)) {
+		p.Rows = append(p.Rows, []string{topic, count(counts.Jobs[topic])})
+	}
+	if counts.Gone > 0 {
+		p.Notes = append(p.Notes, times(int(counts.Gone), "letter is", "letters are")+" left out, because the job or its topic is gone.")
+	}
+	if len(p.Rows) == 0 {
+		p.Blocked = "There is no job to queue again."
+	}
+	return confirmView("Queue dead letters again", "Groups", p), nil
+}
+
+// requeue queues as many jobs as the time of a request allows. Runs take turns, so a double click
+// repeats none.
+func requeue(r *request) (string, error) {
+	select {
+	case r.console.requeues <- struct{}{}:
+		defer func() { <-r.console.requeues }()
+	case <-r.ctx.Done():
+		return "", r.ctx.Err()
+	}
+	producer, err := r.console.people.client(r.as(), client.RequeueOptions()...)
+	if err != nil {
+		return "", err
+	}
+	defer producer.Close()
+	name := r.PostFormValue("name")
+	counts, err := r.Requeue(r.ctx, name, producer)
+	if err != nil && len(counts.Jobs) > 0 {
+		return "", fmt.Errorf("only some jobs were queued; go back, and queue the others: %v", err)
+	}
+	return string(path("/group", "name", name)), err
+}
