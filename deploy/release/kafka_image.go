@@ -37,7 +37,7 @@ var kafkaTools = toolPaths("kafka-topics", "kafka-configs", "kafka-broker-api-ve
 
 // writableDirs are open to any user that a Compose file names. A new volume takes over their mode.
 var writableDirs = []string{"bitnami", "bitnami/kafka", "bitnami/kafka/data", "var/lib/kafka", "var/lib/kafka/data",
-	"tmp/kraft-combined-logs", "tmp/kafka-logs", "etc/kafka", "etc/kafka/secrets", "home/appuser"}
+	"tmp/kraft-combined-logs", "tmp/kafka-logs", "etc/kafka", "etc/kafka/secrets", "opt/kafka/config", "opt/bitnami/kafka/config", "home/appuser"}
 
 func toolPaths(names ...string) (paths []string) {
 	for _, name := range names {

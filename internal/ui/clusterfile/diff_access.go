@@ -118,6 +118,9 @@ func (d *differ) tryACLs() {
 		d.fail(d.file.acls[0].at, "ACLs are off: set %s to trial or enforce in the configs of the section cluster", config.AuthorizerMode)
 		return
 	}
+	if d.state.cluster[config.AuthorizerMode] == config.AuthorizerOff {
+		d.note("ACLs from before they were turned off can't be listed now, and will count again: run the command once more to see them")
+	}
 	trial := map[string]string{config.AuthorizerMode: config.AuthorizerTrial}
 	d.alter(granting, clusterOwner, configured{at: d.file.cluster.at, configs: trial}, nil, nil)
 	onTrial := *d.state

@@ -41,7 +41,7 @@ func (c *Container) Configure(n *config.Node) (warnings []string) {
 	t.admitUsers(listeners)
 	t.serve(listeners)
 	t.chooseDataDir()
-	t.judgeRest()
+	t.judgeRest(listeners)
 	return t.warnings
 }
 
@@ -142,19 +142,23 @@ func (t *translation) readVariables() {
 		t.origins[name] = variable
 		t.node.SuggestKafka(name, strings.TrimSpace(t.env[variable]), variable)
 	}
-	if t.get(config.AuthorizerClass) == "kafka.security.authorizer.AclAuthorizer" {
-		t.node.Kafka[config.AuthorizerClass] = config.StandardAuthorizer // ZooKeeper's authorizer has the same rules.
+	switch t.get(config.AuthorizerClass) {
+	case "kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer":
+		t.node.Kafka[config.AuthorizerClass] = config.StandardAuthorizer // ZooKeeper's authorizers have the same rules.
 	}
 }
 
 // judgeRest refuses the security configs that nothing has translated, and drops unknown ones, as Kafka does.
-func (t *translation) judgeRest() {
+func (t *translation) judgeRest(all listeners) {
 	var unknown []string
 	if t.env["CLUSTER_ID"] != "" {
 		unknown = append(unknown, "CLUSTER_ID")
 	}
 	for _, name := range slices.Sorted(maps.Keys(t.node.Kafka)) {
 		switch _, known := config.Brokers.Lookup(name); {
+		case misplaced(name, t.get(name), all):
+			unknown = append(unknown, t.origin(name))
+			t.take(name)
 		case config.IsRefusedSecurity(name, t.get(name)):
 			t.reject("%s can't be honoured, so the node would be less protected than it says: remove it, "+
 				"and use passwords, certificates or KAFKA_SASL_OAUTHBEARER_JWKS_ENDPOINT_URL (docs/compose.md)", t.origin(name))
@@ -167,4 +171,18 @@ func (t *translation) judgeRest() {
 	if len(unknown) > 0 {
 		t.warnings = append(t.warnings, "these variables have no effect in Chronik: "+strings.Join(unknown, ", "))
 	}
+}
+
+// misplaced reports whether a name is no config of Kafka's brokers, although public files set it, and
+// asks only for what the listeners have.
+func misplaced(name, value string, all listeners) bool {
+	switch name {
+	case "security.protocol":
+		return all.any(func(p config.Protocol) bool { return strings.EqualFold(string(p), value) })
+	case "sasl.mechanism":
+		return all.any(config.Protocol.SASL)
+	case "ssl.enabled.mechanisms":
+		return all.any(config.Protocol.TLS)
+	}
+	return false
 }

@@ -22,12 +22,12 @@ const (
 func (t *translation) joinQuorum(all listeners) {
 	roles := list(t.take("process.roles"))
 	between := t.betweenBrokers(all)
+	peers, own := t.voters()
 	if len(roles) > 0 && !slices.Contains(roles, "broker") {
 		t.reject("%s lacks broker, but every node of Chronik holds records: remove this service, "+
 			"and name the brokers in their %s, each with a free port", t.origin("process.roles"), t.variable(votersConfig))
 		return
 	}
-	peers, own := t.voters()
 	if len(peers) == 0 && len(t.node.Peers) == 0 {
 		t.mayRunAlone(all, len(roles) == 0 || slices.Contains(roles, "controller"))
 		return

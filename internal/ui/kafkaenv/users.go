@@ -90,8 +90,10 @@ var jaasFile = regexp.MustCompile(`-Djava\.security\.auth\.login\.config==?["']?
 
 // usersOf returns the users in a listener's own JAAS configuration, or else in the file, or else in general.
 func (t *translation) usersOf(l listener, tokens, general []string) map[string]string {
-	path := t.existing("/opt/bitnami/kafka/config/kafka_jaas.conf", "/bitnami/kafka/config/kafka_jaas.conf")
-	if m := jaasFile.FindStringSubmatch(t.secret("KAFKA_OPTS")); m != nil {
+	// Bitnami's image writes this file from its variables, so KAFKA_OPTS may name it although it is missing.
+	const generated = "/opt/bitnami/kafka/config/kafka_jaas.conf"
+	path := t.existing(generated, "/bitnami/kafka/config/kafka_jaas.conf")
+	if m := jaasFile.FindStringSubmatch(t.secret("KAFKA_OPTS")); m != nil && m[1] != generated {
 		path = m[1]
 	}
 	if len(tokens) == 0 && path != "" {

@@ -1,10 +1,12 @@
 package kafkatools
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -14,9 +16,9 @@ import (
 var (
 	// assignment matches name=value at the start of --add-config. A value with commas is in brackets.
 	assignment = regexp.MustCompile(`^\s*([\w.-]+)=(?:\[([^\]]*)\]|([^,]*))(?:,|$)`)
-	credential = regexp.MustCompile(`^(?:iterations=\d+,)?password=(.+)$`)
+	credential = regexp.MustCompile(`^(?:iterations=(\d{1,6}),)?password=(.+?)(?:,iterations=(\d{1,6}))?$`)
 
-	errConfigs = errors.New("only --alter --add-config for a topic, or for one password of a user, is supported: " +
+	errConfigs = errors.New("only --alter --add-config for a topic, or for a user's passwords, is supported: " +
 		"use chronik config, chronik quota or chronik apply for the rest")
 )
 
@@ -33,8 +35,8 @@ func configs(in *invocation) func(context.Context) error {
 			in.servers = "localhost:9092"
 		}
 		ops := assignments(*added)
-		password := onlyPassword(ops)
-		if supported := *kind == "topics" || *kind == "users" && password != ""; !supported || !*alter || *name == "" || ops == nil {
+		passwords := credentials(*name, ops)
+		if supported := *kind == "topics" || *kind == "users" && passwords != nil; !supported || !*alter || *name == "" || ops == nil {
 			return errConfigs
 		}
 		_, err := in.connect(ctx, 1)
@@ -42,7 +44,7 @@ func configs(in *invocation) func(context.Context) error {
 			return err
 		}
 		if *kind == "users" {
-			err = in.SetPassword(ctx, *name, password)
+			err = in.setCredentials(ctx, passwords)
 		} else {
 			err = in.Alter(ctx, kmsg.ConfigResourceTypeTopic, []string{*name}, ops...)
 		}
@@ -66,14 +68,27 @@ func assignments(text string) (ops []kadm.AlterConfig) {
 	return ops
 }
 
-// onlyPassword returns the password if all assignments set the same one, and otherwise "".
-func onlyPassword(ops []kadm.AlterConfig) (password string) {
+// credentials returns a user's passwords, or nil if an assignment is something else.
+func credentials(user string, ops []kadm.AlterConfig) (all []kadm.UpsertSCRAM) {
+	mechanisms := map[string]kadm.ScramMechanism{"SCRAM-SHA-256": kadm.ScramSha256, "SCRAM-SHA-512": kadm.ScramSha512}
 	for _, op := range ops {
 		m := credential.FindStringSubmatch(*op.Value)
-		if m == nil || !strings.HasPrefix(op.Name, "SCRAM-SHA-") || password != "" && password != m[1] {
-			return ""
+		if m == nil || mechanisms[op.Name] == 0 {
+			return nil
 		}
-		password = m[1]
+		iterations, _ := strconv.Atoi(cmp.Or(m[1], m[3], "4096")) // The pattern admits only a few digits.
+		all = append(all, kadm.UpsertSCRAM{User: user, Mechanism: mechanisms[op.Name], Iterations: int32(iterations), Password: m[2]})
 	}
-	return password
+	return all
+}
+
+// setCredentials sends one request for each, because a request may name a user only once.
+func (in *invocation) setCredentials(ctx context.Context, all []kadm.UpsertSCRAM) error {
+	for _, c := range all {
+		results, err := in.Admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{c})
+		if err := cmp.Or(err, results.Error()); err != nil {
+			return err
+		}
+	}
+	return nil
 }

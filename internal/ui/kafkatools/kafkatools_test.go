@@ -33,7 +33,7 @@ func TestTheLinesOfHealthChecksAndInitContainers(t *testing.T) {
 		{"kafka-topics --describe --topic a", 1, "does not exist"},
 		{"kafka-topics -list", 0, "ab\n"},
 		{"kafka-topics --create --topic c --replica-assignment 1", 1, "short form"},
-		{"kafka-configs --alter --entity-type users --entity-name u --add-config SCRAM-SHA-256=[password=p]", 0, "for user u"},
+		{"kafka-configs --alter --entity-type users --entity-name u --add-config SCRAM-SHA-256=[password=p],SCRAM-SHA-512=[iterations=8192,password=q]", 0, "for user u"},
 		{"kafka-configs --alter --entity-type users --entity-name u --add-config producer_byte_rate=1", 1, "chronik quota"},
 	} {
 		var out bytes.Buffer
