@@ -38,7 +38,7 @@ func (b *bench) clientOptions(opts ...kgo.Opt) ([]kgo.Opt, error) {
 		return nil, err
 	}
 	return slices.Concat([]kgo.Opt{kgo.SeedBrokers(b.brokers...)}, b.login, []kgo.Opt{codec, kgo.ProducerBatchMaxBytes(int32(b.batchBytes)),
-		kgo.ProducerLinger(b.linger), kgo.MaxBufferedRecords(100_000), kgo.MetadataMinAge(100 * time.Millisecond),
+		kgo.ProducerLinger(b.linger), kgo.MaxBufferedRecords(b.waiting), kgo.MetadataMinAge(100 * time.Millisecond),
 		kgo.RecordPartitioner(kgo.RoundRobinPartitioner())}, opts), nil
 }
 

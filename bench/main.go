@@ -60,6 +60,7 @@ var workloads = []struct {
 	{"start", "time from a start on empty disks until all nodes are ready, and until the first acknowledgement", (*bench).start},
 	{"produce", "throughput with acks=all, for -duration", (*bench).produce},
 	{"latency", "time until a record is acknowledged, at -rate records a second", (*bench).latency},
+	{"keyed", "-producers producers with keys, and -groups groups of -members that read along; -rate 0 is full speed", (*bench).runFleet},
 	{"e2e", "time from produce to consume, at -rate records a second", (*bench).endToEnd},
 	{"consume", "throughput of reading the records produced at full speed during -duration", (*bench).consume},
 	{"behind", "throughput of reading the first -preload MB while a producer appends at full speed", (*bench).behind},

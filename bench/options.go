@@ -20,6 +20,7 @@ type options struct {
 	codec         string
 	text          bool
 	producers     int
+	waiting       int // records
 	consumers     int
 	preload       int // MB
 	fetchMinBytes int
@@ -44,6 +45,7 @@ func (o *options) register(fs *flag.FlagSet) {
 	fs.StringVar(&o.codec, "codec", "none", "the producer's codec: none, gzip, snappy, lz4, zstd")
 	fs.BoolVar(&o.text, "text", false, "produce different texts, which compress as texts do, and not one value again and again")
 	fs.IntVar(&o.producers, "producers", 1, "producers of produce and transactions; if there are several, each of produce has a partition and a connection for it")
+	fs.IntVar(&o.waiting, "waiting", 100_000, "records that wait for their acknowledgement at most, in all producers together")
 	fs.IntVar(&o.consumers, "consumers", 1, "consumers of consume, each of which reads everything")
 	fs.IntVar(&o.preload, "preload", 0, "MB of records for consume, behind and catchup; with 0, consume reads the records produced in -duration")
 	fs.IntVar(&o.fetchMinBytes, "fetch-min-bytes", 1, "fetch.min.bytes of e2e")

@@ -50,8 +50,14 @@ func (r row) sustained() row {
 // backlog has the flags for the throughput of share groups. The batches have Java's default size.
 const backlog = "-size 100 -batch-bytes 16384 -preload 50 "
 
+// defaultClients has the flags of the fleet. Its batches and linger are the defaults of Java's client.
+const defaultClients = "-producers 50 -waiting 20000 -batch-bytes 16384 -linger 5ms -partitions 100 -groups 2 -members 4 -duration 15s "
+
 // rows is the table.
 var rows = []row{
+	line("fleet", "50 producers with keys and batches of 16 KiB, 100 partitions, two groups", defaultClients+"-rate 0 keyed"),
+	line("fleet-500", "the same at 500 rec/s", defaultClients+"-rate 500 keyed"),
+	line("produce-20k", "one producer, 100 partitions, 20,000 records waiting", "-partitions 100 -waiting 20000 -duration 15s produce"),
 	line("produce", "1 KB, 6 partitions, full speed", "produce").inBothModes().withNATS().sustained(),
 	line("produce-tls", "the same over TLS", "produce").overTLS().sustained(),
 	line("produce-30s", "1 KB, 6 partitions, for 30 seconds", "-duration 30s produce").inBothModes().onlyOnce(),

@@ -10,7 +10,7 @@ import (
 
 // warmUpMix lists the rows that systems run before they are measured: their code has to be
 // compiled, and their files to be there.
-var warmUpMix = []string{"produce", "produce-100b", "latency-20k", "consume", "produce-100p", "e2e", "lz4", "connections", "latency"}
+var warmUpMix = []string{"fleet", "produce", "fleet-500", "produce-100b", "latency-20k", "consume", "produce-100p", "e2e", "lz4", "connections", "latency"}
 
 // warmUpOf returns how long a system is warmed.
 func (c *comparison) warmUpOf(s *system) time.Duration {

@@ -109,7 +109,7 @@ func (b *bench) producerClients() ([]*kgo.Client, error) {
 		only := kgo.BasicConsistentPartitioner(func(string) func(*kgo.Record, int) int {
 			return func(_ *kgo.Record, partitions int) int { return i % partitions }
 		})
-		cl, err := open(kgo.RecordPartitioner(only), kgo.MaxBufferedRecords(max(100, 100_000/b.producers)))
+		cl, err := open(kgo.RecordPartitioner(only), kgo.MaxBufferedRecords(max(100, b.waiting/b.producers)))
 		if err != nil {
 			return out, err
 		}

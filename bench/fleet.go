@@ -1,0 +1,153 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// fleet is the load of many applications with default clients: -producers producers with a new key for
+// each record, and -groups consumer groups of -members members that read along and commit.
+type fleet struct {
+	*bench
+	topic   string
+	fail    context.CancelCauseFunc
+	writers []*kgo.Client
+
+	written, read atomic.Int64 // records; each group reads all
+	delays        atomic.Pointer[distribution]
+}
+
+// runFleet measures the fleet at -rate records a second, or at full speed if that is 0.
+func (b *bench) runFleet(ctx context.Context) (err error) {
+	f := &fleet{bench: b}
+	if f.topic, err = b.topic(ctx, b.partitions); err != nil {
+		return err
+	}
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	ctx, f.fail = context.WithCancelCause(ctx)
+	defer f.fail(nil)
+	for range b.producers {
+		cl, err := b.client(kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)), kgo.MaxBufferedRecords(max(b.waiting/b.producers, 1)))
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		f.writers = append(f.writers, cl)
+	}
+	var groups []string
+	for i := range b.groups {
+		group := fmt.Sprint(f.topic, "-", i)
+		groups = append(groups, group)
+		for range b.perGroup {
+			readers.Go(func() { f.fail(f.readAlong(ctx, group)) })
+		}
+	}
+	if err := f.await(ctx, "the groups' members", func() bool { return f.assembled(ctx, groups) }); err != nil {
+		return err
+	}
+	m, err := b.measure(func(d time.Duration, delays *distribution) (int64, error) { return f.run(ctx, d, delays) })
+	if err == nil {
+		f.describe(m)
+	}
+	return err
+}
+
+func (f *fleet) await(ctx context.Context, what string, done func() bool) error {
+	for began := time.Now(); !done(); time.Sleep(10 * time.Millisecond) {
+		if ctx.Err() != nil || time.Since(began) > time.Minute {
+			return fmt.Errorf("waiting for %s: %w", what, cmp.Or(context.Cause(ctx), context.DeadlineExceeded))
+		}
+	}
+	return context.Cause(ctx)
+}
+
+func (f *fleet) assembled(ctx context.Context, groups []string) bool {
+	for _, name := range groups {
+		found, _ := kadm.NewClient(f.writers[0]).DescribeGroups(ctx, name) // The next try may succeed.
+		if g := found[name]; g.State != "Stable" || len(g.Members) < f.perGroup {
+			return false
+		}
+	}
+	return true
+}
+
+// readAlong is a member of a group. At full speed it times only a sample, because it shares the cores.
+func (f *fleet) readAlong(ctx context.Context, group string) error {
+	cl, err := f.client(kgo.ConsumerGroup(group), kgo.ConsumeTopics(f.topic), kgo.Balancers(kgo.RangeBalancer()), kgo.FetchMaxWait(500*time.Millisecond))
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	for {
+		fetches := cl.PollFetches(ctx)
+		if err := fetches.Err(); err != nil {
+			return err
+		}
+		now := time.Now()
+		for r := range fetches.RecordsAll() {
+			if f.rate > 0 || r.Offset%16 == 0 {
+				f.delays.Load().add(now.Sub(time.Unix(0, int64(binary.BigEndian.Uint64(r.Key)))))
+			}
+		}
+		f.read.Add(int64(fetches.NumRecords()))
+	}
+}
+
+// run writes for some time, waits until all groups have read everything, and returns the number of records.
+func (f *fleet) run(ctx context.Context, d time.Duration, delays *distribution) (int64, error) {
+	f.delays.Store(delays)
+	before, end := f.written.Load(), time.Now().Add(d)
+	var writing sync.WaitGroup
+	for _, cl := range f.writers {
+		writing.Go(func() { f.write(ctx, cl, end) })
+	}
+	writing.Wait()
+	err := f.await(ctx, "the last records", func() bool { return f.read.Load() >= f.written.Load()*int64(f.groups) })
+	return f.written.Load() - before, err
+}
+
+// write is one producer. A record's key is the time at which it was sent. At a fixed rate, records come
+// at random times, as those of independent applications do.
+func (f *fleet) write(ctx context.Context, cl *kgo.Client, end time.Time) {
+	value := payload(f.size)
+	acknowledged := func(_ *kgo.Record, err error) {
+		if err != nil {
+			f.fail(err)
+		}
+		f.written.Add(1)
+	}
+	for due := time.Now(); ctx.Err() == nil; {
+		if f.rate > 0 {
+			due = due.Add(time.Duration(rand.ExpFloat64() * float64(time.Second) * float64(f.producers) / float64(f.rate)))
+			time.Sleep(min(time.Until(due), time.Until(end)))
+		}
+		now := time.Now()
+		if !now.Before(end) {
+			break
+		}
+		cl.Produce(ctx, &kgo.Record{Topic: f.topic, Key: binary.BigEndian.AppendUint64(nil, uint64(now.UnixNano())), Value: value}, acknowledged)
+	}
+	_ = cl.Flush(ctx) // It fails only with ctx.
+}
+
+func (f *fleet) describe(m measured) {
+	bytes := m.done * int64(f.size)
+	each := figure{value: float64(m.servers.Written) / float64(bytes*int64(f.replication)), unit: writtenUnit, less: true}
+	speed, busy := throughput(bytes, m.elapsed), cores(m.cpu, m.elapsed)
+	figures := []figure{speed, p99(m.latency), cpuPerMB(m.cpu, bytes), each}
+	if f.rate > 0 {
+		figures = []figure{p50(m.latency), p99(m.latency), busy.asMain()}
+	}
+	f.report(fmt.Sprintf("fleet (%d producers, %d groups, %s): %.1f MB/s, to the consumers %v; servers: %.2f written for each byte, %.1f cpu-ms/MB, %.2f cores",
+		f.producers, f.groups, f.params(), speed.value, m.latency, each.value, cpuPerMB(m.cpu, bytes).value, busy.value), figures...)
+}
