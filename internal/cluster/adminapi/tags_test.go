@@ -18,7 +18,7 @@ var pinned = map[uint32]byte{
 	// These are no admin protocol, but their numbers are taken.
 	0x63_6872: 'r', // a topic's id in a request that a node forwards
 	0x63_6873: 's', // counts in the stored records of share groups
-	0x63_6876: 'v', // a share session in a request that a node forwards
+	0x63_686e: 'n', // a share session in a request that a node forwards
 }
 
 func TestTagsKeepTheirNumbers(t *testing.T) {

@@ -95,7 +95,7 @@ func (op *shareRequest) doubtSession() {
 }
 
 // sessionTag has the member's share.Via, in eight bytes, in a request that a node forwards.
-const sessionTag = 0x63_6876
+const sessionTag = 0x63_686e
 
 func (op *shareRequest) tellSession(tags *kmsg.Tags) {
 	tags.Set(sessionTag, binary.BigEndian.AppendUint64(nil, uint64(op.member.Via)))
