@@ -41,6 +41,9 @@ func NewJobLoad(w *Load, r *rand.Rand) *JobLoad {
 		for ; !w.Healed; c.Sleep(c.Between(10*ms, 300*ms)) {
 			l.produce(c)
 		}
+		if w.Counts[engine.FaultPrefix+"clock jump"] > 0 { // A leader whose clock is behind would be that late.
+			c.configureGroup(checks.JobsGroup, [][2]string{{config.ShareDeliveryDelay, "-1"}})
+		}
 		for !l.drained(c) {
 			c.Sleep(100 * ms)
 		}
