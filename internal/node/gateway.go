@@ -30,6 +30,8 @@ func openGateway(n *Node, c *Core) error {
 	cfg := apiConfig(n, c, n.cfg.HTTP)
 	s, err := httpserver.StartGateway(cfg, n.gateway)
 	if err != nil {
+		n.gateway.Drain()
+		n.gateway.Wait()
 		return err
 	}
 	n.gatewayServer.Store(s)

@@ -3,12 +3,15 @@ package gateway
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 // oneJob makes the topic t with a job, and takes it for the group g.
@@ -76,4 +79,58 @@ func TestAWorkerThatHasLeftGetsNoJob(t *testing.T) {
 	s.eventually("it has ended", func() bool { return s.metric("chronik_http_waiting_requests") == 0 })
 	s.want("POST /topics/t/records", "next", 200)
 	s.want("POST /groups/g/take?topic=t", "", 200, `"value":"next","attempt":1`)
+}
+
+func TestJobsThatCompactionHasRemovedArePassed(t *testing.T) {
+	long.Test(t)
+	s := start(t, 1)
+	s.create("t", 1, "cleanup.policy=compact", "max.compaction.lag.ms=100", "min.cleanable.dirty.ratio=0")
+	s.queue("g")
+	s.want("POST /topics/t/records?input=lines&key=k", "a\nb\nc", 200)
+	s.eventually("it is compacted", func() bool { return len(s.all("t")) == 1 })
+	s.want("POST /groups/g/accept", receipts(s.gets("POST /groups/g/take?topic=t", "c").Jobs...), 200)
+}
+
+func TestOrderedAndDelayedJobs(t *testing.T) {
+	s := start(t, 1).with("Connection", "close")
+	s.create("t", 1, "compression.type=zstd")
+	s.queue("g", "share.order=key", "share.delivery.delay.ms=0")
+	s.want("POST /topics/t/records?time=+30m", "later", 200)
+	s.want("POST /topics/t/records?input=json", `{"key":"a","value":"a1"} {"key":"a","value":"a2"} {"key":"b","value":"b1"}`, 200)
+	const take = "POST /groups/g/take?topic=t&max=9"
+	first := s.gets(take, "a1", "b1").Jobs[0]
+	s.gets(take)
+	s.want("POST /groups/g/release", receipts(first), 200)
+	again := s.gets(take, "a1").Jobs
+	waiting := s.waits(take + "&wait=30s")
+	s.want("POST /groups/g/accept", receipts(again...), 200)
+	if a := <-waiting; !slices.Equal(a.values(), []string{"a2"}) {
+		t.Fatal(a.text)
+	}
+	s.want("POST /topics/t/records?time=+300ms", "soon", 200)
+	if due := s.gets(take+"&wait=30s", "soon").Jobs[0].Timestamp; time.Now().Before(due.Time) {
+		t.Error("the job has come before ", due)
+	}
+}
+
+func TestReceiptsOfAnOrderedGroupOutlastARollingRestart(t *testing.T) {
+	long.Test(t)
+	s, c := processes(t)
+	s.create("t", 1)
+	s.queue("g", "share.order=key")
+	s.want("POST /topics/t/records?input=lines&key=k", "0\n1\n2", 200)
+	for i, n := range c.Nodes {
+		held := receipts(s.at(i).gets("POST /groups/g/take?topic=t&max=9&wait=20s", strconv.Itoa(i)).Jobs...)
+		other := s.at((i + 1) % 3)
+		stop := repeat(t, func(int) {
+			if a := other.ask("POST /groups/g/renew", held); a.status == 409 {
+				t.Error(a.text)
+			}
+		})
+		s.must(n.Terminate(t.Context()))
+		stop()
+		other.want("POST /groups/g/accept", held, 200)
+		s.must(n.Start())
+		s.must(n.AwaitReady(t.Context()))
+	}
 }

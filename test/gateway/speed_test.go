@@ -53,8 +53,7 @@ func (s site) post(path, body string) error {
 }
 
 func idleStreams(s site, pid int) {
-	const span = 8 * time.Second // Each stream has one event in it.
-	measure := func() (cores float64, rss int64) {
+	measure := func(span time.Duration) (cores float64, rss int64) {
 		before, err := harness.UsageOf(pid)
 		s.must(err)
 		time.Sleep(span)
@@ -62,12 +61,12 @@ func idleStreams(s site, pid int) {
 		s.must(err)
 		return float64(after.CPU-before.CPU) / float64(span), after.RSS
 	}
-	s.gets("GET /topics/t/records")
-	idleCores, idleBytes := measure()
+	cursor := s.gets("GET /topics/t/records").Cursor
+	idleCores, idleBytes := measure(4 * time.Second)
 	for range 1000 {
-		s.follow("/topics/t/records")
+		s.follow("/topics/t/records?cursor=" + cursor)
 	}
-	cores, rss := measure()
+	cores, rss := measure(12 * time.Second) // Each stream has one event in that time.
 	s.t.Logf("1,000 idle streams: %d MB more, and %.3f cores where the node took %.3f (aims: 100 MB, 0.05 more)", (rss-idleBytes)/1e6, cores, idleCores)
 }
 

@@ -30,7 +30,7 @@ type exchange struct {
 	streaming bool // the head of a stream has been sent
 }
 
-var errStopping = Refuse(http.StatusServiceUnavailable, "this node stops: try again, at another one")
+var errStopping = Refuse(http.StatusServiceUnavailable, "this node stops or is sick: try again, at another one")
 
 // serve answers the request, unless it returns an error.
 func (x *exchange) serve() error {
@@ -55,7 +55,7 @@ func (x *exchange) serve() error {
 	return x.route.serve(x)
 }
 
-// waiting runs a stream or a long poll, during which x.ctx also ends when the node stops.
+// waiting runs a stream or a long poll, during which x.ctx also ends when the node stops or gets sick.
 func (x *exchange) waiting(run func() error) error {
 	defer x.g.waiting.Add(-1)
 	if x.g.waiting.Add(1) > maxWaiting {
@@ -63,7 +63,7 @@ func (x *exchange) waiting(run func() error) error {
 	}
 	ctx, cancel := context.WithCancel(x.ctx)
 	defer cancel()
-	defer context.AfterFunc(x.g.running, cancel)()
+	defer context.AfterFunc(*x.g.stay.Load(), cancel)()
 	x.ctx = ctx
 	return run()
 }
@@ -81,16 +81,23 @@ func (x *exchange) polling(run func(until time.Time) error) error {
 }
 
 // pause waits between two attempts. It returns false if the request has ended.
-func (x *exchange) pause() bool { return clock.Sleep(x.ctx, clock.System{}, retryPause) == nil }
+func (x *exchange) pause(d time.Duration) bool { return clock.Sleep(x.ctx, clock.System{}, d) == nil }
 
-// retrying repeats an attempt while it fails with status 503, as during an election, for patience at most.
+// retrying repeats an attempt while it fails with status 503, as during an election. Its patience begins
+// with the first failure, which may come late in a long poll.
 func (x *exchange) retrying(attempt func() error) error {
-	for late := time.Now().Add(patience); ; {
-		err := attempt()
-		if statusOf(err) != http.StatusServiceUnavailable || x.conn.broken || time.Now().After(late) || !x.pause() {
-			return err
-		}
+	err := attempt()
+	late := time.Now().Add(patience)
+	if x.streaming {
+		late = time.Now().Add(streamPatience)
 	}
+	for pause := leastPause; statusOf(err) == http.StatusServiceUnavailable; pause = min(2*pause, mostPause) {
+		if x.conn.broken || time.Until(late) < pause || !x.pause(pause) {
+			break
+		}
+		err = attempt()
+	}
+	return err
 }
 
 // marshal returns a line of JSON. No type of this package fails to be encoded.

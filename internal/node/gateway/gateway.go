@@ -21,10 +21,10 @@ const (
 	maxWait = 30 * time.Second
 	// maxWaiting bounds the streams and long polls of a node.
 	maxWaiting = 1024
-	// patience is how long a request waits for a leader, a coordinator or memory, and retryPause is the
-	// time between its attempts.
-	patience   = 5 * time.Second
-	retryPause = 100 * time.Millisecond
+	// patience is how long a request waits for a leader, a coordinator or memory.
+	patience = 5 * time.Second
+	// The pause between its attempts doubles from leastPause to mostPause.
+	leastPause, mostPause = 50 * time.Millisecond, 500 * time.Millisecond
 )
 
 // Config configures a Gateway. All fields are required.
@@ -42,6 +42,7 @@ type Cluster interface {
 	Image() *metadata.Image
 	Leader(raftGroup uint64) (node, epoch int32)
 	Health() *health.Status
+	Await(ctx context.Context, holds func() bool) error
 }
 
 // Topics tells in advance which batches a topic refuses. Its partitions check them again.
@@ -68,6 +69,8 @@ type Gateway struct {
 
 	running context.Context // ends with Drain
 	drain   context.CancelFunc
+	stay    atomic.Pointer[context.Context] // ends with Drain, and when this node gets sick or is cut off
+	watcher sync.WaitGroup
 	serving sync.RWMutex // Each request holds it for reading.
 }
 
@@ -84,7 +87,28 @@ func New(cfg Config) *Gateway {
 	cfg.Registerer.MustRegister(g.requests,
 		gauge("chronik_http_waiting_requests", "Streams and long polls of the HTTP gateway.", g.waiting.Load),
 		gauge("chronik_http_memory_bytes", "Bytes that bodies and answers hold in the HTTP gateway.", g.room.all.InUse))
+	sendAway := g.renewStay()
+	g.watcher.Go(func() { g.watchHealth(sendAway) })
 	return g
+}
+
+func (g *Gateway) renewStay() context.CancelFunc {
+	stay, end := context.WithCancel(g.running)
+	g.stay.Store(&stay)
+	return end
+}
+
+// watchHealth ends the waiting requests each time that this node gets sick or is cut off, because records
+// may no longer reach it. Clients that come back are served.
+func (g *Gateway) watchHealth(sendAway context.CancelFunc) {
+	becomes := func(shunned bool) bool {
+		return g.cfg.Cluster.Await(g.running, func() bool { return g.cfg.Cluster.Health().Shunned() == shunned }) == nil
+	}
+	for becomes(false) && becomes(true) {
+		next := g.renewStay()
+		sendAway()
+		sendAway = next
+	}
 }
 
 // Drain ends streams and long polls, and refuses new requests, because the node stops.
@@ -94,10 +118,11 @@ func (g *Gateway) Drain() { g.drain() }
 func (g *Gateway) Wait() {
 	g.serving.Lock()
 	defer g.serving.Unlock()
+	g.watcher.Wait()
 }
 
 // Serve answers a request that has come over conn. admit identifies its sender, or returns an error of
-// Refuse. A request that has waited for records calls it again.
+// Refuse. A read calls it again before each answer.
 func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, conn *Conn, admit func() (Client, error)) {
 	g.serving.RLock()
 	defer g.serving.RUnlock()

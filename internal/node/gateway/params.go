@@ -65,7 +65,7 @@ func parseFrom(text string, now time.Time) (notation.Position, error) {
 // parseTime reads the time of a record.
 func parseTime(text string, now time.Time) (time.Time, error) {
 	for _, text := range []string{text, withPlus(text)} {
-		if t, _, ok := notation.ParseTime(text, now.UTC()); ok {
+		if t, _, ok := notation.ParseTime(text, now.UTC()); ok && t.Unix() >= 0 {
 			return t, nil
 		}
 		if later, ok := strings.CutPrefix(text, "+"); ok {
@@ -74,7 +74,7 @@ func parseTime(text string, now time.Time) (time.Time, error) {
 			}
 		}
 	}
-	if number, ok := strings.CutPrefix(text, "@"); ok {
+	if number, ok := strings.CutPrefix(text, "@"); ok && len(number) == len("1769860800000") { // Fewer would be seconds.
 		if milli, err := strconv.ParseUint(number, 10, 63); err == nil {
 			return time.UnixMilli(int64(milli)), nil
 		}

@@ -62,7 +62,7 @@ func TestTimesMayHaveUnescapedPlusSigns(t *testing.T) {
 			t.Errorf("%q is %v, %v", text, got, err)
 		}
 	}
-	for _, text := range []string{"", "2h", "@-1", "1769860801"} {
+	for _, text := range []string{"", "2h", "@-1", "@1769860801", "1969-12-31", "1769860801"} {
 		if got, err := parseTime(text, now); err == nil {
 			t.Errorf("%q is %v", text, got)
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
 
-var errLockEnded = Refuse(http.StatusConflict, "the lock has ended: it has expired, the partition has another leader, "+
+var errLockEnded = Refuse(http.StatusConflict, "the lock has ended: it has expired, the partition has lost its leader, "+
 	"or an earlier request has answered the job")
 
 // settlement ends or renews the locks on jobs.

@@ -14,8 +14,9 @@ import (
 const (
 	lastEventID = "Last-Event-ID"
 	// idleEvents is the time between the events of a stream without records. They keep proxies from closing
-	// it. A fetch at a node that has become sick ends with them too.
-	idleEvents = 8 * time.Second
+	// it. With streamPatience, after which a stream reports an error, it stays below 15 seconds.
+	idleEvents     = 12 * time.Second
+	streamPatience = 2 * time.Second
 )
 
 func (x *exchange) wantsStream() bool {
@@ -37,7 +38,7 @@ func (r *reader) stream() error {
 		if !x.streaming && !passing(why.status) {
 			return err
 		}
-		if x.sendRefusal(why, r.cursor.String()) != nil || !passing(why.status) || x.conn.broken || !x.pause() {
+		if x.sendRefusal(why, r.cursor.String()) != nil || !passing(why.status) || x.conn.broken || !x.pause(mostPause) {
 			return nil
 		}
 	}

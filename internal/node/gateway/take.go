@@ -182,8 +182,7 @@ func (t *taking) prepareGroup() error {
 		}
 		return fromKafka(resp.ErrorCode, resp.ErrorMessage)
 	}
-	if err := heartbeat(0, t.name); err != nil {
-		return err
-	}
-	return heartbeat(-1)
+	joined := heartbeat(0, t.name)
+	left := heartbeat(-1) // A join may take effect despite its error.
+	return cmp.Or(joined, left)
 }

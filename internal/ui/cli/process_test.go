@@ -191,14 +191,21 @@ func TestClusterUp(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("looks for processes in /proc")
 	}
-	dir, base := t.TempDir(), freePorts(t, 9)
-	args := []string{"cluster", "up", "--nodes", "3", "--dir", dir, "--kafka-port", strconv.Itoa(base), "--raft-port", strconv.Itoa(base + 3),
+	dir, base := t.TempDir(), freePorts(t, 12)
+	args := []string{"cluster", "up", "--http-port", strconv.Itoa(base + 9), "--nodes", "3", "--dir", dir, "--kafka-port", strconv.Itoa(base), "--raft-port", strconv.Itoa(base + 3),
 		"--admin-port", strconv.Itoa(base + 6), "--server-flag=--wal-file-bytes=32MiB", "--server-flag=--wal-max-bytes=64MiB", "--wait", bound.String()}
 	p := run(t, bins.chronik, args...)
 	began := time.Now()
 	want := fmt.Sprintf("chronik cluster ready: bootstrap servers 127.0.0.1:%d,127.0.0.1:%d,127.0.0.1:%d, data and logs in %s", base, base+1, base+2, dir)
 	if got := p.line(); !strings.HasPrefix(got, want) {
 		t.Fatalf("ready line %q, want %q", got, want)
+	}
+	third := fmt.Sprintf("127.0.0.1:%d", base+11)
+	if got := p.line(); !strings.HasSuffix(got, ",http://"+third+"\n") {
+		t.Fatalf("the line for HTTP is %q", got)
+	}
+	if conn, err := net.Dial("tcp", third); err != nil || conn.Close() != nil {
+		t.Fatal("node 3 does not serve HTTP: ", err)
 	}
 	t.Logf("three processes ready after %v", time.Since(began))
 	before := servers(t, dir)
@@ -297,6 +304,10 @@ func TestClusterUpRefusals(t *testing.T) {
 		code, _, stderr = run(t, bins.chronik, "cluster", "up", "--nodes", "1", "--dir", dir, "--wait", wait,
 			"--kafka-port", strconv.Itoa(base), "--raft-port", strconv.Itoa(base+1), "--admin-port", strconv.Itoa(base+2)).code()
 		return code, stderr
+	}
+	overlapping := upOptions{nodes: 2, registryPort: base, httpPort: base + 1}
+	if err := overlapping.takenPort(); err == nil || !strings.Contains(err.Error(), "at least 2 apart") {
+		t.Errorf("ports that overlap: %v", err)
 	}
 	// If another program uses a port, the command names the port, and starts nothing.
 	for i, flag := range []string{"--kafka-port", "--raft-port", "--admin-port"} {
