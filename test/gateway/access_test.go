@@ -136,4 +136,9 @@ func TestEveryRouteWaitsForQuotas(t *testing.T) {
 		all.Go(func() { waits(s, call{line: line}) })
 	}
 	all.Wait()
+	began := time.Now()
+	s.must(s.nodes[0].Close(t.Context()))
+	if took := time.Since(began); took > 20*time.Second {
+		t.Errorf("the waiting requests have held up the node's stop for %v", took)
+	}
 }

@@ -83,7 +83,7 @@ func TestAWorkerThatHasLeftGetsNoJob(t *testing.T) {
 
 func TestJobsThatCompactionHasRemovedArePassed(t *testing.T) {
 	long.Test(t)
-	s := start(t, 1)
+	s := start(t, 1, func(c *config.Node) { c.Kafka = map[string]string{"log.cleaner.backoff.ms": "100"} })
 	s.create("t", 1, "cleanup.policy=compact", "max.compaction.lag.ms=100", "min.cleanable.dirty.ratio=0")
 	s.queue("g")
 	s.want("POST /topics/t/records?input=lines&key=k", "a\nb\nc", 200)

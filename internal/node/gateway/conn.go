@@ -57,9 +57,10 @@ func (c *Conn) open(cfg *Config, who Client) {
 func (x *exchange) awaitQuota(limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(x.ctx, limit)
 	defer cancel()
+	defer context.AfterFunc(x.g.running, cancel)()
 	x.conn.hold(ctx)
 	switch {
-	case x.ctx.Err() != nil:
+	case x.ctx.Err() != nil, x.g.running.Err() != nil:
 		return errStopping // or the client has left, and reads no answer
 	case ctx.Err() != nil:
 		return Refuse(http.StatusTooManyRequests, "you have used up a quota: try again later")
