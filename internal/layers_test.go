@@ -143,13 +143,14 @@ var folders = []folder{
 	{"ui", map[string][]string{
 		"search":      nil,
 		"profile":     nil,
+		"pod":         nil,
 		"client":      nil,
 		"importer":    {"client"},
 		"clusterfile": {"client"},
 		"kafkaenv":    nil,
 		"kafkatools":  {"client"},
 		"console":     {"client", "search"},
-		"cli":         {"client", "clusterfile", "console", "importer", "kafkaenv", "profile", "search"},
+		"cli":         {"client", "clusterfile", "console", "importer", "kafkaenv", "pod", "profile", "search"},
 	}},
 }
 

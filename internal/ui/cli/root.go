@@ -43,7 +43,7 @@ func rootCommand(code *int, more ...*cobra.Command) *cobra.Command {
 		Version:          Version(),
 		PersistentPreRun: expandPaths,
 	}
-	root.AddCommand(certCommand(), readyCommand(), versionCommand())
+	root.AddCommand(certCommand(), readyCommand(), versionCommand(), podCommand())
 	root.AddCommand(Commands()...)
 	root.AddCommand(more...)
 	addNodeCommands(root, code)

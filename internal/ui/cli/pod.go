@@ -1,0 +1,182 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/pod"
+)
+
+// podPatience is how long the chart's commands try to get a conclusive view of the cluster.
+const podPatience = 30 * time.Second
+
+// podCommand returns the commands that the Helm chart runs in its containers. They are hidden,
+// because people have no use for them.
+func podCommand() *cobra.Command {
+	o := &options{}
+	cmd := connected(&cobra.Command{Use: "pod", Short: "Steps of the Helm chart", Hidden: true}, o)
+	for _, step := range []*cobra.Command{podPrepare(), podHold(o), podCheck(o), podAwait(o), podReplace()} {
+		step.Hidden = true
+		cmd.AddCommand(step)
+	}
+	return cmd
+}
+
+// conclusiveView connects anew, because pods change their addresses, and asks for the cluster's state.
+func (o *options) conclusiveView(cmd *cobra.Command) (*client.Overview, error) {
+	s, ctx, done, err := o.open(cmd, false)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	view, err := s.Overview(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return view, view.Conclusive()
+}
+
+func noSuchHost(err error) bool {
+	dns, ok := errors.AsType[*net.DNSError](err)
+	return ok && dns.IsNotFound
+}
+
+func podPrepare() *cobra.Command {
+	var settings, machine, admin, passwordFile string
+	cmd := &cobra.Command{Use: "prepare DIR", Short: "Write the files that a node starts with", Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if admin != "" {
+				password, err := readPassword(passwordFile, cmd.InOrStdin())
+				if err != nil {
+					return err
+				}
+				if err := pod.WriteAdministrator(args[0], admin, password); err != nil {
+					return err
+				}
+			}
+			if machine == "" {
+				return nil
+			}
+			api, err := pod.InCluster()
+			if err != nil {
+				return err
+			}
+			zone, err := api.Zone(cmd.Context(), machine)
+			if err != nil {
+				return fmt.Errorf("asking Kubernetes for the zone: %w", err)
+			}
+			cmd.Printf("the zone of %s is %q\n", machine, zone)
+			return pod.WriteSettings(args[0], settings, zone)
+		}}
+	f := cmd.Flags()
+	f.StringVar(&admin, "admin", "", "the name of the first administrator")
+	f.StringVar(&passwordFile, "admin-password-file", "", "the file with its password")
+	f.StringVar(&machine, "zone-of", "", "the machine whose zone becomes the rack")
+	f.StringVar(&settings, "settings", "", "the TOML file to whose copy the rack is added")
+	return cmd
+}
+
+func podHold(o *options) *cobra.Command {
+	var limit time.Duration
+	cmd := &cobra.Command{Use: "hold", Short: "Wait while a majority depends on this pod's node", Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			node, err := parseNode(os.Getenv("CHRONIK_NODE_ID"))
+			if err != nil {
+				return fmt.Errorf("CHRONIK_NODE_ID: %w", err)
+			}
+			ctx, cancel := context.WithTimeout(cmd.Context(), limit)
+			defer cancel()
+			cmd.SetContext(ctx)
+			return o.hold(cmd, node)
+		}}
+	cmd.Flags().DurationVar(&limit, "for", time.Minute, "the longest wait")
+	return cmd
+}
+
+// hold needs two good looks in a row, because the cluster takes a moment to notice a node's end.
+// Kubernetes shows its error as an event, and stops the node in any case.
+func (o *options) hold(cmd *cobra.Command, node int32) error {
+	answered := time.Now()
+	reason := "the cluster has not answered"
+	for good := 0; !o.outOfService(cmd.Context()); {
+		view, err := o.conclusiveView(cmd)
+		switch {
+		case errors.Is(err, client.ErrOneAddress), err != nil && time.Since(answered) > podPatience:
+			return fmt.Errorf("node %d stops unchecked: %w", node, err)
+		case err == nil:
+			answered = time.Now()
+			if why := view.Indispensable(node); why != "" {
+				cmd.Println("waiting:", why)
+				reason = why
+				good = 0
+			} else if good++; good == 2 {
+				return nil
+			}
+		}
+		if pause(cmd.Context()) != nil {
+			return fmt.Errorf("node %d can wait no longer, although %s", node, reason)
+		}
+	}
+	return nil
+}
+
+// outOfService says whether the pod's own node does not listen, or has lost its name because the
+// release is being uninstalled.
+func (o *options) outOfService(ctx context.Context) bool {
+	conn, err := (&net.Dialer{Timeout: o.timeout}).DialContext(ctx, "tcp", o.brokers)
+	if err == nil {
+		conn.Close()
+	}
+	return noSuchHost(err) || errors.Is(err, syscall.ECONNREFUSED)
+}
+
+func podAwait(o *options) *cobra.Command {
+	var nodes int32
+	cmd := &cobra.Command{Use: "await", Short: "Wait until all nodes have joined; the Job's deadline bounds that", Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			for {
+				view, err := o.conclusiveView(cmd)
+				for id := int32(1); err == nil && id <= nodes; id++ {
+					if !view.Has(id) {
+						err = fmt.Errorf("node %d has not joined", id)
+					}
+				}
+				if err == nil || errors.Is(err, client.ErrOneAddress) {
+					return nil
+				}
+				cmd.Println("waiting:", err)
+				if err := pause(cmd.Context()); err != nil {
+					return err
+				}
+			}
+		}}
+	cmd.Flags().Int32Var(&nodes, "nodes", 1, "the number of nodes")
+	return cmd
+}
+
+func podReplace() *cobra.Command {
+	return &cobra.Command{Use: "replace NAMESPACE POD=UID...", Short: "Delete pods, so that their StatefulSet makes them anew", Args: cobra.MinimumNArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			api, err := pod.InCluster()
+			if err != nil {
+				return err
+			}
+			for _, arg := range args[1:] {
+				name, uid, _ := strings.Cut(arg, "=")
+				if err := api.Delete(cmd.Context(), args[0], name, uid); err != nil {
+					return err
+				}
+				cmd.Printf("pod %s is replaced\n", name)
+			}
+			return nil
+		}}
+}

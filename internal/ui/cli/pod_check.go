@@ -1,0 +1,95 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+// releaseChange is what an upgrade or a rollback of the Helm chart is about to do.
+type releaseChange struct {
+	client.Rollout
+	namespace string
+	set       string  // the name of the StatefulSet
+	domain    string  // the name of the headless Service, below which each pod has a name
+	shrinks   bool    // the chart has seen that there are more pods now
+	claims    []int32 // the new pods whose volumes exist already
+}
+
+func podCheck(o *options) *cobra.Command {
+	var c releaseChange
+	var advice string
+	cmd := &cobra.Command{Use: "check", Short: "Fail if a change of the release would take a majority away", Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := c.check(cmd, o); err != nil {
+				return fmt.Errorf("refused, and nothing was changed: %w\n%s", err, advice)
+			}
+			return nil
+		}}
+	f := cmd.Flags()
+	f.Int32Var(&c.Nodes, "nodes", 0, "the number of nodes afterwards")
+	f.BoolVar(&c.Restarts, "restarts", true, "whether the pods are replaced")
+	f.BoolVar(&c.shrinks, "shrinks", false, "there are known to be more pods now")
+	f.Int32SliceVar(&c.claims, "claims", nil, "the new pods whose volumes exist already")
+	f.StringVar(&c.namespace, "namespace", "", "the release's namespace")
+	f.StringVar(&c.set, "set", "", "the name of the StatefulSet")
+	f.StringVar(&c.domain, "domain", "", "the full name of the headless Service")
+	f.StringVar(&advice, "advice", "", "the text that follows a refusal")
+	return cmd
+}
+
+func (c *releaseChange) check(cmd *cobra.Command, o *options) error {
+	ctx := cmd.Context()
+	if !c.shrinks && !mayExist(ctx, c.domain) { // Argo CD runs this before the first start too
+		cmd.Println("no pod runs")
+		return nil
+	}
+	var objection *client.Objection
+	var unknown error
+	for end := time.Now().Add(podPatience); time.Now().Before(end); {
+		var view *client.Overview
+		if view, unknown = o.conclusiveView(cmd); unknown == nil {
+			if objection = c.judge(view); objection == nil {
+				cmd.Println("the cluster keeps its majorities")
+				return nil
+			}
+			if !objection.Passing {
+				break
+			}
+		}
+		if err := pause(ctx); err != nil {
+			return err
+		}
+	}
+	if objection != nil {
+		return errors.New(objection.Text)
+	}
+	if c.shrinks || mayExist(ctx, fmt.Sprintf("%s-%d.%s", c.set, c.Nodes+1, c.domain)) {
+		return fmt.Errorf("the cluster does not tell whether the nodes above %d are drained: %w", c.Nodes, unknown)
+	}
+	// The change may be the cluster's repair, or may bring the very login that has just failed.
+	cmd.Println("the change goes on unchecked:", unknown)
+	return nil
+}
+
+func (c *releaseChange) judge(view *client.Overview) *client.Objection {
+	for _, id := range c.claims {
+		if !view.Has(id) {
+			return &client.Objection{Text: fmt.Sprintf("pod %d would get the volume of a node that is not in the cluster any more. "+
+				"Delete that volume first: kubectl --namespace %s delete pvc data-%s-%[1]d", id, c.namespace, c.set)}
+		}
+	}
+	return view.Against(c.Rollout)
+}
+
+// mayExist is false if DNS denies that there is such a host.
+func mayExist(ctx context.Context, host string) bool {
+	_, err := net.DefaultResolver.LookupHost(ctx, host+".")
+	return !noSuchHost(err)
+}
