@@ -11,6 +11,7 @@ import (
 	"os"
 
 	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
@@ -58,6 +59,8 @@ func check(r io.Reader) (n int, err error) {
 			object = &corev1.ConfigMap{}
 		case "apps/v1 StatefulSet":
 			object = &appsv1.StatefulSet{}
+		case "batch/v1 Job":
+			object = &batchv1.Job{}
 		case "networking.k8s.io/v1 NetworkPolicy":
 			object = &networkingv1.NetworkPolicy{}
 		case "policy/v1 PodDisruptionBudget":

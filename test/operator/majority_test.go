@@ -61,7 +61,7 @@ func TestTheMajorityIsLost(t *testing.T) {
 	blocks := section(t, "operations.md", "## The majority is lost")
 	plan, execute, _ := strings.Cut(blocks[0], "\n")
 	c.refuses(strings.Replace(plan, "/var/lib/chronik", survivor.Dir, 1), "records from offset 60 on", "[2 3] must be stopped for good", "nothing was changed")
-	c.must(podCommand(t, section(t, "operations.md", "### With the Helm chart")[0])+" --execute", "/usr/bin/", "", "/data", survivor.Dir)
+	c.must(podCommand(t, section(t, "kubernetes.md", "### Most volumes are lost")[0])+" --execute", "/usr/bin/", "", "/data", survivor.Dir)
 	c.on(survivor, execute)
 	c.ready(survivor)
 	c.insist("chronik cluster elect --unclean --execute") // waits for the recovery

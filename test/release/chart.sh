@@ -25,11 +25,10 @@ expect plain "$("$helm" show chart "$chart" | sed -n 's/^appVersion: /image: "ch
 expect plain 'partition: 0' # or a pod that can't start is never repaired
 
 render closed --set tls.secretName=certs,antiAffinity=hard,podMonitor.enabled=true,nodes=4
-expect closed '{key: node-4.key, path: closed-chronik-4/node.key}'
 expect closed 'requiredDuringSchedulingIgnoredDuringExecution'
 expect closed 'kind: PodMonitor'
 expect closed 'scheme: https'
-expect closed 'subPathExpr: $(POD_NAME)' # each pod sees its own key only
+expect closed 'subPathExpr: node-$(CHRONIK_NODE_ID).key' # each pod sees its own key only
 expect plain 'kind: NetworkPolicy'
 
 # Prometheus gets a token for the metrics, and nothing from the secret with the super user's key.
@@ -58,7 +57,7 @@ expect alone 'num-partitions = "6"'
 expect alone '"log.retention.ms" = "604800000"'
 
 render own --set settings.admin-addr=0.0.0.0:9700,settings.metrics-access=users # the image has variables for both
-expect own 'value: "0.0.0.0:9700"'
+expect own 'value: 0.0.0.0:9700'
 expect own 'name: CHRONIK_METRICS_ACCESS'
 expect own 'containerPort: 9700' # or the probes fail, and the pod is restarted again and again
 
@@ -78,17 +77,17 @@ for dir in /data/own /var/lib/chronik; do # its nodes have their data in /data a
   if grep -q CHRONIK_DATA_DIR "$temp/stays"; then echo "nodes lose their data" >&2; exit 1; fi
 done
 render encrypted --set tls.secretName=certs,settings.kafka-addr=0.0.0.0:9092
-expect encrypted 'value: "ssl://0.0.0.0:9092"'
+expect encrypted 'value: ssl://0.0.0.0:9092'
 render reused --set networkPolicy=null # helm upgrade --reuse-values adds no new defaults
 expect reused 'kind: NetworkPolicy'
 render unset --set settings=null # "settings:" with only comments below it
 render empty --set settings.admin-addr=,settings.kafka-addr=,tls.secretName=certs
 expect empty 'containerPort: 9644'
-expect empty 'value: "ssl://0.0.0.0:9092"'
+expect empty 'value: ssl://0.0.0.0:9092'
 
 render open --set networkPolicy.enabled=false,tls.secretName=certs \
   --set 'settings.kafka-addr={0.0.0.0:9092,plaintext://0.0.0.0:9093}'
-expect open 'value: "ssl://0.0.0.0:9092,plaintext://0.0.0.0:9093"'
+expect open 'value: ssl://0.0.0.0:9092,plaintext://0.0.0.0:9093?advertised=$(POD_NAME).open-chronik-nodes.default.svc.cluster.local:9093'
 if grep -q NetworkPolicy "$temp/open"; then echo "the policy can't be turned off" >&2; exit 1; fi
 
 render grown --set nodes=3,founders=1 # earlier charts have this value

@@ -1,4 +1,6 @@
-# The number of nodes. Add nodes by raising it. Before you lower it, move the partitions of the last nodes away and stop them: docs/install.md.
+# docs/kubernetes.md explains these values by task.
+
+# The number of nodes. Add nodes by raising it. Before you lower it, drain the last nodes.
 nodes: 3
 
 image:
@@ -18,6 +20,54 @@ settings: {}
 # Broker configs, by Kafka's names: log.retention.hours: 7d
 kafkaConfig: {}
 
+# Listeners for Kafka clients, by name. The listener "default" always exists: its port is 9092, and its protocol is
+# ssl with tls and plaintext without. Further ones need a port and a protocol.
+listeners: {}
+#  default:
+#    protocol: sasl_ssl           # plaintext, ssl, sasl_plaintext or sasl_ssl
+#  public:
+#    port: 9094
+#    protocol: sasl_ssl
+#    clientAuth: none             # whether clients need a certificate: none, requested or required
+#    certificateSecretName: ""    # a secret with tls.crt and tls.key, shown in place of the nodes' own certificates
+#    external:                    # for clients outside of Kubernetes
+#      host: kafka.example.com    # one load balancer; with {node} in it, as in kafka-{node}.example.com, one for each node
+#      port: 9094                 # the load balancers' port, if it is not the listener's
+#      annotations: {}            # for their Services; {node} is replaced here too
+#      sourceRanges: []           # the networks that they admit
+#      loadBalancerClass: ""
+
+# The first administrator, which is a super user. The pods' own commands log in with it on a listener for passwords.
+admin:
+  # A secret with the keys username and password.
+  secretName: ""
+
+# Produce and consume over HTTP, at port 8082 of the Service. settings.http-access says who may.
+http:
+  enabled: false
+
+# The bucket for tiered storage and backups.
+bucket:
+  # For example s3://my-bucket/orders?region=eu-west-1
+  url: ""
+  # A secret whose keys become variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  secretName: ""
+
+# Runs chronik apply after each install and upgrade.
+apply:
+  # Topics, users, ACLs and so on: as YAML below this key, or by --set-file apply.file=cluster.yaml
+  file:
+  # A secret whose keys become variables, for the file's passwords.
+  secretName: ""
+  # The flags of the same names.
+  prune: false
+  allowDataLoss: false
+  allowMovingKeys: false
+
+# Turns off the checks that keep the majority, for the one upgrade that changes this text: --set repair=$(date +%s)
+# With Argo CD they stay off until you empty it.
+repair: ""
+
 # The domain of the Kubernetes cluster. Nodes and clients know each node by its name in it.
 clusterDomain: cluster.local
 
@@ -27,6 +77,12 @@ tls:
   # permissions, that client is a super user. Each pod sees its own key only. So it does not notice when you change the secret: run
   # kubectl rollout restart afterwards.
   secretName: ""
+  # In place of secretName, takes the secrets that cert-manager writes. Nodes follow their renewals without a restart.
+  certManager:
+    enabled: false
+    # The issuer of the Certificates that the chart makes, such as {name: orders-ca}. It must fill ca.crt.
+    # Without it you make the Certificates yourself.
+    issuerRef: {}
 
 persistence:
   size: 20Gi
@@ -48,6 +104,10 @@ podDisruptionBudget:
 # soft prefers a machine of its own for each node, hard insists on it. Either spreads the nodes over zones, and Kubernetes 1.35 and later tell them
 # their zone, so that replicas are spread over zones as well.
 antiAffinity: soft
+
+zones:
+  # Lets nodes learn their zones before Kubernetes 1.35 too. This adds a ClusterRole that may read Node objects.
+  fromNodes: false
 
 # Lets only the nodes of this release reach the port for nodes. clients and monitoring list the programs that may reach the ports for Kafka clients and for
 # metrics, as in a NetworkPolicy ("from"); if they are empty, all programs may.
@@ -71,12 +131,23 @@ podMonitor:
 
 # Seconds that a node may take to stop. It needs 10 at most.
 terminationGracePeriodSeconds: 30
+# Seconds for which a pod that is told to stop first goes on serving, while a majority depends on it. 0 turns that off.
+stopWaitSeconds: 300
 
 # A secret with the files of --links-dir: NAME.properties for each link, and its certificates.
 linksSecretName: ""
 
 # More environment variables, as in a pod. A variable overrides the same setting in `settings`.
 extraEnv: []
+# More volumes and their mounts, as in a pod.
+extraVolumes: []
+extraVolumeMounts: []
+
+jobs:
+  # An upgrade deletes the pods that can't start with the earlier values. Turn that off if you may not create a Role.
+  replacePods: true
+  # The pods of the chart's Jobs ask Istio and Linkerd for no sidecar, unless these annotations say otherwise.
+  podAnnotations: {}
 
 podAnnotations: {}
 podLabels: {}

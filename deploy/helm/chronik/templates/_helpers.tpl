@@ -1,3 +1,8 @@
+{{/*
+helm upgrade --reuse-values adds no new defaults. So templates read values that an earlier release
+lacks as (.Values.a).b, and repeat their defaults.
+*/}}
+
 {{/* The name of everything that belongs to the release. */}}
 {{- define "chronik.name" -}}
 {{- if contains .Chart.Name .Release.Name -}}
@@ -44,42 +49,79 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 {{- kindIs "slice" $value | ternary (join "," $value) (toString $value) -}}
 {{- end -}}
 
-{{/* The listeners for Kafka clients. With tls, an address without a protocol gets TLS. */}}
-{{- define "chronik.kafkaAddr" -}}
-{{- $given := include "chronik.setting" (list .Values "kafka-addr") | default "0.0.0.0:9092" -}}
-{{- range $i, $addr := splitList "," $given -}}
-{{- if $i }},{{ end -}}
-{{- if and $.Values.tls.secretName (not (contains "://" $addr)) }}ssl://{{ end -}}
-{{- trim $addr -}}
-{{- end -}}
-{{- end -}}
-
 {{/* The port in an address, or in the first of several. */}}
 {{- define "chronik.port" -}}
 {{- $first := splitList "," . | first | splitList "?" | first -}}
 {{- $first | trim | regexFind ":[0-9]+$" | trimPrefix ":" | required "addresses in settings need a port" -}}
 {{- end -}}
 
-{{- define "chronik.kafkaPort" -}}
-{{ include "chronik.kafkaAddr" . | include "chronik.port" }}
-{{- end -}}
-
 {{- define "chronik.adminPort" -}}
 {{ include "chronik.setting" (list .Values "admin-addr") | default ":9644" | include "chronik.port" }}
 {{- end -}}
 
-{{/* The fixed ports of the listeners after the first one, each once, as a JSON array. */}}
-{{- define "chronik.otherKafkaPorts" -}}
-{{- $ports := list -}}
-{{- range include "chronik.kafkaAddr" . | splitList "," -}}
-{{- $ports = append $ports (include "chronik.port" .) -}}
+{{/* The address of the HTTP gateway, or nothing. */}}
+{{- define "chronik.httpAddr" -}}
+{{- with include "chronik.setting" (list .Values "http-addr") }}{{ . }}{{ else }}{{ if (.Values.http).enabled }}0.0.0.0:8082{{ end }}{{ end -}}
 {{- end -}}
-{{- without (uniq $ports | rest) "0" | toJson -}}
+
+{{- define "chronik.image" -}}
+{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{- end -}}
+
+{{/* "true" if the image is of a release before 0.5.0, which lacks the commands below "chronik pod". */}}
+{{- define "chronik.oldImage" -}}
+{{- if regexMatch `^v?0\.[0-4](\.[0-9]+)?(-[a-z].*|@.*)?$` (toString .Values.image.tag) }}true{{ end -}}
+{{- end -}}
+
+{{/* "true" if extraEnv has a variable. The argument is a list of the values and its name. */}}
+{{- define "chronik.hasEnv" -}}
+{{- range (first .).extraEnv }}{{ if eq .name (last $) }}true{{ end }}{{ end -}}
+{{- end -}}
+
+{{/* "true" if the nodes have certificates. */}}
+{{- define "chronik.tls" -}}
+{{- if or .Values.tls.secretName (.Values.tls.certManager).enabled }}true{{ end -}}
+{{- end -}}
+
+{{/* "true" if the nodes read their zones from the Node objects. */}}
+{{- define "chronik.readsZone" -}}
+{{- if and (.Values.zones).fromNodes (not (include "chronik.setting" (list .Values "rack"))) }}true{{ end -}}
+{{- end -}}
+
+{{- define "chronik.serviceAccount" -}}
+{{- with .Values.serviceAccountName }}{{ . }}{{ else }}{{ if include "chronik.readsZone" . }}{{ include "chronik.name" . }}{{ end }}{{ end -}}
+{{- end -}}
+
+{{/* What the spec of every pod has, those of Jobs included. */}}
+{{- define "chronik.everyPod" -}}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+{{- range $key := list "priorityClassName" "imagePullSecrets" "nodeSelector" "tolerations" }}
+{{- with get $.Values $key }}
+{{ dict $key . | toYaml }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{- define "chronik.everyContainer" -}}
+image: {{ include "chronik.image" . | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: ["ALL"]
 {{- end -}}
 
 {{/* The name of the secret with Prometheus's token, or nothing if it needs none. */}}
 {{- define "chronik.tokenSecret" -}}
-{{- if and .Values.podMonitor.enabled .Values.tls.secretName -}}
+{{- if and .Values.podMonitor.enabled (include "chronik.tls" .) -}}
 {{- .Values.podMonitor.tokenSecretName | default (printf "%s-metrics" (include "chronik.name" .)) -}}
 {{- end -}}
 {{- end -}}

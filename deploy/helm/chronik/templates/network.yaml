@@ -22,6 +22,9 @@ spec:
         {{- with include "chronik.setting" (list .Values "schema-registry-addr") }}
         - port: schemas
         {{- end }}
+        {{- if include "chronik.httpAddr" . }}
+        - port: gateway
+        {{- end }}
         {{- range include "chronik.otherKafkaPorts" . | fromJsonArray }}
         - port: {{ . }}
         {{- end }}
@@ -29,7 +32,16 @@ spec:
       from: {{- toYaml . | nindent 8 }}
         - podSelector:
             matchLabels: {{- include "chronik.selector" $ | nindent 14 }}
+        - podSelector:
+            matchLabels: {{- include "chronik.jobSelector" $ | nindent 14 }}
       {{- end }}
+    {{- range .Values.listeners }}
+    {{- if (.).external }}
+    # Load balancers hide their clients' addresses, and admit them by sourceRanges.
+    - ports:
+        - port: {{ .port }}
+    {{- end }}
+    {{- end }}
     - ports:
         - port: admin
       {{- with $policy.monitoring }}

@@ -8,6 +8,7 @@ spec:
   publishNotReadyAddresses: true
   selector: {{- include "chronik.selector" . | nindent 4 }}
   ports:
+    {{- $taken := list "9092" }}
     - name: kafka
       port: 9092
       targetPort: kafka
@@ -15,6 +16,19 @@ spec:
     - name: schemas
       port: 8081
       targetPort: schemas
+    {{- $taken = append $taken "8081" }}
+    {{- end }}
+    {{- if include "chronik.httpAddr" . }}
+    - name: gateway
+      port: 8082
+      targetPort: gateway
+    {{- $taken = append $taken "8082" }}
+    {{- end }}
+    {{- range include "chronik.otherKafkaPorts" . | fromJsonArray }}
+    {{- if not (has . $taken) }}
+    - name: kafka-{{ . }}
+      port: {{ . }}
+    {{- end }}
     {{- end }}
 ---
 # A name for every node. Nodes need each other's names before they are ready.

@@ -1,0 +1,94 @@
+{{/* Refuses values with which the pods would not start. */}}
+{{- define "chronik.validate" -}}
+{{- if lt (int .Values.nodes) 1 }}{{ fail "nodes is the number of nodes: at least 1" }}{{ end -}}
+{{- if not (has .Values.antiAffinity (list "soft" "hard")) }}{{ fail "antiAffinity is soft or hard" }}{{ end -}}
+{{- if and .Values.tls.secretName (.Values.tls.certManager).enabled -}}
+  {{- fail "set either tls.secretName or tls.certManager.enabled" -}}
+{{- end -}}
+{{- if and (.Values.tls.certManager).issuerRef (not (include "chronik.tls" .)) -}}
+  {{- fail "tls.certManager.issuerRef needs tls.certManager.enabled=true" -}}
+{{- end -}}
+{{- if and (include "chronik.oldImage" .) (or (.Values.admin).secretName (.Values.zones).fromNodes (.Values.apply).file (.Values.http).enabled) -}}
+  {{- fail "admin, apply, http and zones need an image of release 0.5.0 or later: change image.tag" -}}
+{{- end -}}
+{{- include "chronik.validateListeners" . -}}
+{{- $login := (.Values.admin).secretName -}}
+{{- range list "CHRONIK_USER" "CHRONIK_BROKERS" "CHRONIK_KAFKA_ADDR" -}}
+  {{- $login = or $login (include "chronik.hasEnv" (list $.Values .)) -}}
+{{- end -}}
+{{- if and (include "chronik.ownListener" . | fromJson).sasl (not $login) -}}
+  {{- fail "the first listener asks for passwords, so the pods' probes need a login: set admin.secretName to a secret with the keys username and password" -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "chronik.validateListeners" -}}
+{{- $ports := list "5001" (include "chronik.adminPort" .) -}}
+{{- range list (include "chronik.kafkaAddr" .) (include "chronik.httpAddr" .) (include "chronik.setting" (list .Values "schema-registry-addr")) | compact | join "," | splitList "," -}}
+  {{- $ports = append $ports (include "chronik.port" .) -}}
+{{- end -}}
+{{- range $name, $listener := .Values.listeners -}}
+{{- with $listener -}}
+  {{- $protocol := .protocol | default "" | lower -}}
+  {{- $problem := "" -}}
+  {{- if not (regexMatch "^[a-z]([a-z0-9-]{0,13}[a-z0-9])?$" $name) -}}
+    {{- $problem = "its name must have at most 15 small letters, digits and dashes" -}}
+  {{- else if has $name (list "nodes" "ssl" "plaintext") -}}
+    {{- $problem = "this name is taken, so choose another one" -}}
+  {{- else if and (eq $name "default") (include "chronik.setting" (list $.Values "kafka-addr")) -}}
+    {{- $problem = "settings.kafka-addr replaces it, so set only one of them" -}}
+  {{- else if and (eq $name "default") (or .external .certificateSecretName) -}}
+    {{- $problem = "the pods' probes use it, so give external and certificateSecretName to a further listener" -}}
+  {{- else if and (ne $name "default") (not (and .port $protocol)) -}}
+    {{- $problem = "it needs a port and a protocol" -}}
+  {{- else if not (has $protocol (list "" "plaintext" "ssl" "sasl_plaintext" "sasl_ssl")) -}}
+    {{- $problem = "its protocol must be plaintext, ssl, sasl_plaintext or sasl_ssl" -}}
+  {{- else if and (hasSuffix "ssl" $protocol) (not (or .certificateSecretName (include "chronik.tls" $))) -}}
+    {{- $problem = "TLS needs tls.secretName, tls.certManager or its own certificateSecretName" -}}
+  {{- else if and (hasSuffix "plaintext" $protocol) (or .certificateSecretName .clientAuth) -}}
+    {{- $problem = "certificateSecretName and clientAuth need the protocol ssl or sasl_ssl" -}}
+  {{- else if and .external (not .external.host) -}}
+    {{- $problem = "external needs the host that clients connect to" -}}
+  {{- else if gt (sub (len $ports) (without $ports (toString .port) | len)) 1 -}}
+    {{- $problem = printf "port %v is taken, so choose another one" .port -}}
+  {{- end -}}
+  {{- with $problem }}{{ fail (printf "listeners.%s: %s" $name .) }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* All values that the chart reads. Nothing is checked below a key without a map, and "*" stands for any name. */}}
+{{- define "chronik.knownValues" -}}
+{
+  admin: {secretName},
+  apply: {file, secretName, prune, allowDataLoss, allowMovingKeys},
+  bucket: {url, secretName},
+  http: {enabled},
+  image: {repository, tag, pullPolicy},
+  jobs: {podAnnotations, replacePods},
+  listeners: {"*": {port, protocol, clientAuth, certificateSecretName, external: {host, port, annotations, sourceRanges, loadBalancerClass} } },
+  networkPolicy: {enabled, clients, monitoring, extraIngress},
+  persistence: {size, storageClassName},
+  podDisruptionBudget: {maxUnavailable},
+  podMonitor: {enabled, labels, tokenSecretName},
+  resources: {requests, limits, claims},
+  tls: {secretName, certManager: {enabled, issuerRef} },
+  zones: {fromNodes},
+  antiAffinity, clusterDomain, extraEnv, extraVolumeMounts, extraVolumes, global, imagePullSecrets, kafkaConfig,
+  linksSecretName, nodeSelector, nodes, podAnnotations, podLabels, priorityClassName, repair, serviceAccountName,
+  settings, stopWaitSeconds, terminationGracePeriodSeconds, tolerations
+}
+{{- end -}}
+
+{{/* A line for each unknown value. The argument has given, known, and the path that leads to them. */}}
+{{- define "chronik.unknownValues" -}}
+{{- range $key, $value := .given -}}
+  {{- $entry := hasKey $.known "*" | ternary "*" $key -}}
+  {{- $below := get $.known $entry -}}
+  {{- $unknown := not (hasKey $.known $entry) -}}
+  {{- if and $value (kindIs "map" $value) (or $below $unknown) -}}
+    {{- include "chronik.unknownValues" (dict "given" $value "known" ($below | default dict) "path" (print $.path $key ".")) -}}
+  {{- else if $unknown -}}
+    {{- print "\n  " $.path $key -}}
+  {{- end -}}
+{{- end -}}
+{{- end -}}
