@@ -191,6 +191,9 @@ http: ## other people's clients and the manual's commands use the HTTP gateway (
 monitoring: ## alert rules and dashboard with a real Prometheus: each alert must fire for its fault
 	GO="$(GO)" sh test/monitoring/run.sh
 
+kubernetes: ## the Helm chart on a real control plane; ONLY=pattern runs some tests (needs Linux, root, and micromamba or conda)
+	GO="$(GO)" bash test/kubernetes/run.sh $(if $(ONLY),-test.run '$(ONLY)')
+
 release-check: release release-check-prepare ## try the packages in dist/: install it, start it, upgrade it
 	bash test/release/run.sh
 

@@ -38,11 +38,6 @@ say "the chart"
 bash $check/chart.sh "$dist/chronik-chart.tgz"
 
 if [ "$(id -u)" = 0 ]; then
-  say "the chart's pods: the first start, and an update"
-  "$(go env GOPATH)/bin/helm" template orders "$dist/chronik-chart.tgz" --set tls.secretName=certs >"$temp/manifests"
-  (cd deploy && CGO_ENABLED=0 go build -o "$temp/" ./pods)
-  tar -cf "$temp/pods.tar" -C "$temp" manifests pods -C "$program" chronik
-  bash $check/apart.sh $check/pods.sh "$temp/pods.tar"
   say "the Debian package"
   bash $check/apart.sh $check/debian.sh "$dist/chronik_amd64.deb"
   say "the RPM package"

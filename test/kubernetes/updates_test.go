@@ -1,0 +1,90 @@
+package kubernetes
+
+import "testing"
+
+// A pod can't start again while the secret of this volume is missing. The pods that run go on.
+const gate = `--set-json 'extraVolumes=[{"name":"gate","secret":{"secretName":"gate"}}]' `
+
+func (r *release) keepFirstPodDown() {
+	r.Helper()
+	r.must("kubectl delete secret gate; kubectl delete pod orders-chronik-1")
+	r.eventually("kubectl get pod orders-chronik-1 | grep CreateContainerError")
+}
+
+func TestNoSecondPodStopsWhileOneIsDown(t *testing.T) {
+	r := newRelease(t)
+	r.must("kubectl create secret generic gate; " + install + gate + "--set repair=earlier")
+	r.ready()
+	r.works()
+	r.keepFirstPodDown()
+	r.undisturbed(func() {
+		r.refused(upgrade+"--set resources.limits.memory=4Gi", "orders-chronik-1 is not ready", "--set repair=")
+		r.must(upgrade + "--set networkPolicy.enabled=false")
+		r.follow(r.refused("helm rollback orders 1", "node 1 is down", "--no-hooks"))
+	})
+
+	r.must("kubectl rollout restart statefulset/orders-chronik")
+	r.eventually("grep 'no majority without node 3' $PLANE_DIR/logs/$NS.orders-chronik-3.*.probes")
+	r.works()
+	r.must("kubectl get pod orders-chronik-3", "Terminating")
+
+	r.must(upgrade+"--set-json extraVolumes=[] --set repair=now", "repair has turned off")
+	r.ready()
+	r.works()
+	r.refused("grep -e 'no longer' -e unchecked $PLANE_DIR/logs/$NS.*.probes")
+	r.must("helm uninstall orders; kubectl wait --for=delete pod -l app.kubernetes.io/name=chronik --timeout 4m")
+}
+
+func TestWrongValuesAreCorrected(t *testing.T) {
+	r := newRelease(t)
+	r.must(install + "--set image.repository=missing")
+	r.eventually("[ $(kubectl get pods | grep -c ImagePullBackOff) = 3 ]")
+	r.must(upgrade + "--set image.repository=chronik --wait --timeout 9m")
+	r.ready()
+	r.works()
+
+	r.must(upgrade + "--set settings.no-such-flag=1")
+	r.eventually("kubectl get pod orders-chronik-3 | grep CrashLoopBackOff")
+	r.works()
+	r.must("helm rollback orders")
+	r.ready()
+	r.works()
+}
+
+// Argo CD renders the chart without the cluster, and runs the hook before each sync, the first one included.
+func TestTheCheckWorksWithoutLookups(t *testing.T) {
+	r := newRelease(t)
+	check := func(values, result, text string) {
+		t.Helper()
+		r.must("helm template orders $CHART -s templates/check.yaml " + values + " | kubectl create -f -")
+		r.must("kubectl wait job/orders-chronik-check-upgrade --timeout 5m --for condition=" + result)
+		r.must("kubectl logs job/orders-chronik-check-upgrade; kubectl delete jobs --all --cascade=foreground", text)
+	}
+	check("", "Complete", "no pod runs")
+	r.must("helm template orders $CHART --no-hooks | kubectl apply -f -")
+	r.ready()
+	check("", "Complete", "keeps its majorities")
+	check("--set nodes=1", "Failed", "is not drained")
+	check("--set nodes=1,listeners.default.port=9000", "Failed", "does not tell")
+}
+
+func TestUpgradeFromTheEarlierChart(t *testing.T) {
+	r := newRelease(t)
+	r.must(r.manual("With chronik cert", 0))
+	r.must("helm install orders $CHRONIK_EARLIER_CHART --set image.tag=v0.4.0,tls.secretName=orders-certs,settings.num-partitions=2")
+	r.ready()
+	r.works()
+	r.refused(upgrade+"--set nodes=1", "one node at a time")
+	r.must(upgrade, "an image before 0.5.0")
+	r.ready()
+	r.must(upgrade + "--set image.tag=latest --set 'settings.kafka-addr={0.0.0.0:9092,0.0.0.0:9094?name=second}'")
+	r.ready()
+	r.works()
+	for _, service := range []string{"orders-chronik", "orders-chronik-nodes"} {
+		r.must(inPod+"consume numbers --until-end --timeout 2m -b "+service+":9094", "200")
+	}
+	r.refused(upgrade+"--set nodes=4", "lacks node-4.crt")
+	r.must("helm rollback orders 1")
+	r.ready()
+	r.works()
+}
