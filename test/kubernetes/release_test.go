@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -101,10 +102,8 @@ func (r *release) expect(success bool, script string, texts []string) string {
 // follow runs the commands that a refusal advises.
 func (r *release) follow(advice string) {
 	r.Helper()
-	for line := range strings.Lines(advice) {
-		if strings.HasPrefix(line, "  kubectl ") {
-			r.must(line)
-		}
+	for _, command := range regexp.MustCompile(`kubectl [^()\n]+`).FindAllString(advice, -1) {
+		r.must(command)
 	}
 }
 

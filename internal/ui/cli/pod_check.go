@@ -28,7 +28,8 @@ func podCheck(o *options) *cobra.Command {
 	cmd := &cobra.Command{Use: "check", Short: "Fail if a change of the release would take a majority away", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := c.check(cmd, o); err != nil {
-				return fmt.Errorf("refused, and nothing was changed: %w\n%s", err, advice)
+				// This is one line, because Helm 4 shows a hook's line breaks as \n.
+				return fmt.Errorf("refused, and nothing was changed: %w  (%s)", err, advice)
 			}
 			return nil
 		}}

@@ -163,7 +163,7 @@ func (p *runningPod) runContainer(c container, main bool) (code int, err error) 
 		<-wanted.Done()
 	}
 	if hook := c.Lifecycle.PreStop; hook != nil && running.Err() == nil {
-		p.note(s.try(running, hook))
+		_ = s.try(running, hook) // its output is in the log, and the container stops in any case
 	}
 	_ = cmd.Process.Signal(syscall.SIGTERM) // it may have ended
 	wg.Wait()

@@ -43,10 +43,10 @@ spec:
             - --set={{ $name }}
             - --domain={{ include "chronik.domain" $ }}
             {{- if eq $event "rollback" }}
-            - |-
-              --advice=Helm now takes this rollback for one in progress. Clear that before your next helm command:
-                kubectl --namespace {{ $.Release.Namespace }} delete secret --selector owner=helm,name={{ $.Release.Name }},status=pending-rollback
-              For a repair that can't wait, then add: --no-hooks
+            - >-
+              --advice=For a repair that can't wait, add --no-hooks. In any case Helm now takes this rollback
+              for one in progress, so clear that before your next helm command:
+              kubectl --namespace {{ $.Release.Namespace }} delete secret --selector owner=helm,name={{ $.Release.Name }},status=pending-rollback
             {{- else }}
             - {{ print "--advice=" (include "chronik.override" $) | quote }}
             - --restarts={{ or $unseen $change.restarts }}
