@@ -10,14 +10,19 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/service/recovery"
+	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
 
 // foundAgain carries out the order of `chronik recover`, if the node has one.
 func (c *Core) foundAgain(ctx context.Context) error {
 	e := c.env
-	return recovery.Found(ctx, recovery.Founding{
+	f := recovery.Founding{
 		Identity: e.Identity, WAL: e.WAL, Clock: e.Clock, Logger: c.log, Peers: e.Peers, Invite: e.Invite, Stage: c.stage,
-	})
+	}
+	if e.Stores.Own != nil {
+		f.Store = &objstore.Client{Store: e.Stores.Own, Clock: e.Clock, Timeout: c.tune.StoreTimeout}
+	}
+	return recovery.Found(ctx, f)
 }
 
 func newRecovery(c *Core) *recovery.Service {

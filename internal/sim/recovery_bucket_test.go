@@ -45,6 +45,14 @@ func (s tiered) recoverThird() {
 	s.must(s.Run(10 * time.Second))
 }
 
+// recoverThirdWithItsOwnMetadata is recoverThird with a bucket that answers only after the node's start.
+func (s tiered) recoverThirdWithItsOwnMetadata() {
+	s.store.Refusal = objstore.ErrRefused
+	s.recoverThird()
+	s.store.Refusal = nil
+	s.must(s.Run(10 * time.Second))
+}
+
 func (s tiered) recoverThirdAfter(outage time.Duration) {
 	s.Kill(1)
 	s.Kill(2)
@@ -91,7 +99,7 @@ func TestARecoveryKeepsATopicTieredAlthoughNoSurvivorKnowsThat(t *testing.T) {
 	s := newLagging(t)
 	s.must(s.set(config.RemoteEnable, "true"))
 	s.upload(5)
-	s.recoverThird()
+	s.recoverThirdWithItsOwnMetadata()
 	s.must(s.Run(70 * time.Second)) // until sweeps have run
 	s.continuesAt(35)
 	if !metadata.Tiered(s.w.Nodes[2].Image().Topics.At("t").Configs) {
@@ -166,7 +174,7 @@ func TestATopicThatNoSurvivorKnowsIsKeptAsABackup(t *testing.T) {
 	s.must(s.Topic("later", 1, 2, "", 1, 2))
 	_, err := s.Put(1, "later", "k=forgotten")
 	s.must(cmp.Or(err, s.Run(5*time.Second)))
-	s.recoverThird()
+	s.recoverThirdWithItsOwnMetadata()
 	s.says("before-recovery-")
 	if b, counts := objformat.LastDone(s.status().Backups); counts {
 		t.Errorf("%s counts as the last backup", b.Name)
@@ -321,4 +329,29 @@ func TestRecoveredOffsetsExpireCountingFromTheRecovery(t *testing.T) {
 			t.Errorf("the group has %+v, want offset %d", got, want)
 		}
 	}
+}
+
+func TestARecoveryTakesTheTopicsAndConfigsThatItsSurvivorHasMissed(t *testing.T) {
+	s := newTiered(t, 3, []int32{1, 2, 3})
+	create := func(topic, record string, on ...int32) {
+		s.must(s.Topic(topic, 1, int16(len(on)), "", on...))
+		_, err := s.Put(1, topic, record)
+		s.must(err)
+	}
+	create("again", "k=deleted", 1, 2, 3)
+	s.must(s.set("retention.ms", "2000"))
+	s.stopThird()
+	s.must(s.set("retention.ms", "-1"))
+	s.upload(10)
+	s.ask(&kmsg.DeleteTopicsRequest{TimeoutMillis: 1000, TopicNames: []string{"again"}}, 4)
+	create("again", "k=new", 1, 2)
+	create("late", "k=new", 1, 2)
+	s.backUp("b")
+	s.recoverThird()
+	for _, topic := range []string{"again", "late"} {
+		if got, err := s.Read(3, topic, ""); got != "0:k=new" {
+			t.Errorf("%s has %q (%v)", topic, got, err)
+		}
+	}
+	s.continuesAt(10)
 }

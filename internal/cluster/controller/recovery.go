@@ -178,7 +178,7 @@ func Refound(old *metadata.Image, incarnation, index uint64, survivors []int32) 
 				return n == nil || n.Dir != r.Dir || p.Lost(r.ID)
 			})
 			switch {
-			case len(left) == len(p.All()):
+			case len(left) == len(p.All()) && len(left) > 0: // A partition that only the bucket knows has none.
 			case p.Change == nil && !p.Recovery.Pending() && 2*len(left) > len(p.Replicas):
 				next := reduced(p, left)
 				next.Change = &metadata.Change{Target: sortedIDs(left), Number: index} // its Raft group removes the others

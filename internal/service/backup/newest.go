@@ -51,7 +51,8 @@ func withTopicsOf(newest, backup []objformat.Topic) []objformat.Topic {
 }
 
 // keepBeforeRecovery keeps the newest state if it is from before the recovery of the cluster, and has
-// tiered partitions that the surviving metadata lack. It runs before img is saved.
+// partitions that the metadata lack, as when the bucket failed at the start of the recovery. It runs
+// before img is saved.
 func (s *Service) keepBeforeRecovery(ctx context.Context, img *metadata.Image) error {
 	if img.Incarnation == 0 {
 		return nil
@@ -74,12 +75,12 @@ func (s *Service) keepBeforeRecovery(ctx context.Context, img *metadata.Image) e
 	return s.keepNewest(ctx, name, newest)
 }
 
-// forgottenTopics returns the names of the saved tiered topics of which the metadata lack partitions.
+// forgottenTopics returns the names of the saved topics of which the metadata lack partitions.
 func forgottenTopics(saved []objformat.Topic, img *metadata.Image) []string {
 	var names []string
 	for _, t := range saved {
 		known := img.TopicsByID.At(t.ID)
-		if metadata.Tiered(t.Configs) && (known == nil || len(known.Partitions) < len(t.Partitions)) {
+		if known == nil || len(known.Partitions) < len(t.Partitions) {
 			names = append(names, t.Name)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/raft/rpc"
+	"github.com/chronik-go/chronik/internal/storage/objstore"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
@@ -25,6 +26,8 @@ type Founding struct {
 	Clock    clock.Clock
 	Logger   *slog.Logger
 	Peers    rpc.Caller
+	// Store is the node's bucket, or nil.
+	Store objstore.Store
 	// Invite tells a node this node's identity (bootstrap.Identity.Following), and connects to it.
 	Invite func(ctx context.Context, n *metadata.Node) error
 	// Stage is called with a description of each wait.
@@ -58,6 +61,11 @@ func Found(ctx context.Context, f Founding) error {
 	if err != nil {
 		return err
 	}
+	best = f.withBucket(ctx, best)
+	if err := ctx.Err(); err != nil { // The node stops, and asks the bucket again at its next start.
+		return err
+	}
+	index = max(index, best.Index+metadata.RecoveryGap)
 	f.Logger.Warn("recovering the cluster: all other nodes are removed", "survivors", survivors)
 	return Install(f.WAL, controller.Refound(best, id.Incarnation, index, survivors), term)
 }

@@ -1,0 +1,109 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+)
+
+// savedMetadata are metadata in the bucket. They say nothing of nodes and replicas.
+type savedMetadata struct {
+	img    *metadata.Image // without topics
+	topics []objformat.Topic
+}
+
+// withBucket returns the survivors' metadata with the later changes that the bucket knows. Otherwise a
+// new topic would be lost, and an outdated retention would delete the recovered records.
+//
+// It does not wait for a bucket that fails, because only a running cluster can be told to give that up.
+func (f *Founding) withBucket(ctx context.Context, img *metadata.Image) *metadata.Image {
+	if f.Store == nil {
+		return img
+	}
+	f.Stage("the metadata in the bucket")
+	ctx, cancel := clock.WithTimeout(ctx, f.Clock, 3*callTimeout)
+	defer cancel()
+	names := []string{objformat.Newest}
+	backups, _, failure := objformat.ListBackups(ctx, f.Store)
+	if last, ok := objformat.LastDone(backups); ok { // Images are saved at intervals, so it may be younger.
+		names = append(names, last.Name)
+	}
+	for _, name := range names {
+		saved, err := f.readSaved(ctx, name)
+		switch {
+		case errors.Is(err, objformat.ErrNoBackup):
+		case err != nil:
+			failure = cmp.Or(failure, err)
+		case saved.follows(img):
+			f.Logger.Warn("the bucket has later topics, configs, users and ACLs than the survivors, and the recovery takes them", "from", name)
+			img = saved.addTo(img)
+		}
+	}
+	if failure != nil {
+		f.Logger.Warn("the metadata in the bucket can't be read, so changes that the survivors have missed may be lost", "error", failure)
+	}
+	return img
+}
+
+func (f *Founding) readSaved(ctx context.Context, name string) (savedMetadata, error) {
+	m, err := objformat.ManifestOf(ctx, f.Store, name)
+	if err != nil {
+		return savedMetadata{}, err
+	}
+	img, err := controller.DecodeImage(m.Image)
+	return savedMetadata{img: img, topics: m.Topics}, err
+}
+
+// follows reports whether the saved metadata are a later state of the same history as img.
+func (s savedMetadata) follows(img *metadata.Image) bool {
+	return s.img.ClusterID == img.ClusterID && s.img.Incarnation == img.Incarnation && s.img.Index > img.Index
+}
+
+// addTo returns an image with the saved topics, configs, users, ACLs and quotas. Its new partitions have
+// no replicas before controller.Refound. A deleted topic stays, unless another has taken its name.
+func (s savedMetadata) addTo(img *metadata.Image) *metadata.Image {
+	b := metadata.NewBuilder(img)
+	b.SetIndex(s.img.Index)
+	b.RequireVersion(s.img.MinVersion)
+	b.RaiseSchemaFloor(s.img.SchemaFloor)
+	b.PutUsers(s.img.Users, s.img.HasFirstUsers)
+	b.PutACLs(s.img.ACLs)
+	b.PutQuotas(s.img.Quotas)
+	b.PutBrokerConfigs(-1, s.img.BrokerConfigs[-1])
+	for id := range img.GroupConfigs.Keys() {
+		b.PutGroupConfigs(id, nil)
+	}
+	for id, configs := range s.img.GroupConfigs.All() {
+		b.PutGroupConfigs(id, configs)
+	}
+	reserved := img.Reserved()
+	for _, t := range s.topics {
+		known := img.Topics.At(t.Name)
+		// Links create their mirrors again, and bring them up to date.
+		ofLink := known == nil && reserved(t.Name) && !metadata.IsInternal(t.Name) || known != nil && known.Mirror.ReadOnly()
+		if !ofLink {
+			b.PutTopic(updatedTopic(b, known, t))
+		}
+	}
+	return b.Build()
+}
+
+// updatedTopic returns a saved topic with the partitions that the survivors know of it. known may be nil.
+func updatedTopic(b *metadata.Builder, known *metadata.Topic, saved objformat.Topic) *metadata.Topic {
+	t := metadata.Topic{Name: saved.Name, ID: saved.ID, Internal: metadata.IsInternal(saved.Name)}
+	if known != nil && known.ID == saved.ID {
+		t = *known
+		t.Partitions = slices.Clone(t.Partitions)
+	}
+	t.Configs = saved.Configs
+	for i := len(t.Partitions); i < len(saved.Partitions); i++ {
+		t.Partitions = append(t.Partitions, &metadata.Partition{Index: int32(i), Group: b.TakeGroup(), Wanted: int32(saved.Replication)})
+	}
+	return &t
+}
