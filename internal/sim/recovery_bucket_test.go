@@ -266,6 +266,9 @@ func TestARecoveryTakesTheShareGroupsOfTheLastBackup(t *testing.T) {
 	s.startShareGroupAt(25)
 	s.must(s.execute(adminapi.BucketCommand{Create: "second"}))
 	s.await("the second backup", func() bool { return len(s.keys(".done")) == 2 })
+	s.startShareGroupAt(30) // The results of these jobs are in no backup.
+	s.lead(2, "t")
+	s.must(s.Run(3 * time.Second))
 	s.recoverThird()
 	s.shareGroupStartsAt("t", 25)
 }

@@ -226,7 +226,9 @@ func (j *job) pinCut(ctx context.Context, pin *pinRequest) error {
 	if err := j.writePin(ctx, pin, saved); err != nil {
 		return err
 	}
-	j.tailEnd = cut.End
+	if j.p.Topic() != metadata.OffsetsTopic { // Later positions could be ahead of their results.
+		j.tailEnd = cut.End
+	}
 	j.t.EndCut(cut.Hold)
 	return nil
 }

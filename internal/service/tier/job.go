@@ -235,6 +235,16 @@ func (j *job) saveList(ctx context.Context) error {
 		return nil
 	}
 	saved := j.t.Saved()
+	shares, err := j.sharesFor(ctx, saved)
+	if err != nil {
+		return err
+	}
+	saved.Shares = shares
+	return j.putList(ctx, saved)
+}
+
+// putList writes a committed list to the bucket.
+func (j *job) putList(ctx context.Context, saved objformat.Saved) error {
 	version := saved.List.Version
 	if err := objformat.Put(ctx, j.s.store, j.t.Folder().Key(objformat.Lists+objformat.Numbered(version)), saved); err != nil {
 		return err

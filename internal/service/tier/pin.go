@@ -153,9 +153,6 @@ func (j *job) finishPin(ctx context.Context, pin *pinRequest) error {
 		j.answer(pin, PinStatus{Obstacle: j.blockingTransaction(pin.end)})
 		return nil
 	case pin.step == StepUpload:
-		if err := j.saveChangedShares(ctx); err != nil { // Recoveries read the list, and not the pin.
-			return err
-		}
 		j.answer(pin, PinStatus{Uploaded: true})
 		return nil
 	case pin.step == StepPin:
@@ -173,6 +170,9 @@ func (j *job) writePin(ctx context.Context, pin *pinRequest, saved objformat.Sav
 		return err
 	}
 	if err := j.confirmLeadership(ctx); err != nil {
+		return err
+	}
+	if err := j.saveChangedShares(ctx, saved.Shares); err != nil { // Recoveries read the list, and not the pin.
 		return err
 	}
 	j.answer(pin, PinStatus{Pin: &done})

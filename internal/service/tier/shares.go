@@ -3,6 +3,7 @@ package tier
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/storage/objformat"
@@ -21,14 +22,35 @@ func (j *job) saveShares(ctx context.Context) error {
 	if now.Sub(j.shares.comparedAt) < min(j.s.UploadInterval(), companionInterval) {
 		return nil
 	}
-	return j.saveChangedShares(ctx)
+	return j.saveChangedShares(ctx, j.t.Saved().Shares)
 }
 
-// saveChangedShares is saveShares without the wait.
-func (j *job) saveChangedShares(ctx context.Context) error {
-	if sha256.Sum256(j.t.Saved().Shares) == j.shares.sum {
+// saveChangedShares saves a new version of the list with a state of share groups, unless the last one has it.
+func (j *job) saveChangedShares(ctx context.Context, shares []byte) error {
+	if sha256.Sum256(shares) == j.shares.sum {
 		j.shares.comparedAt = j.s.Clock.Now()
 		return nil
 	}
-	return j.saveAfter(ctx, j.changeList(ctx, func(*objformat.List) error { return nil }))
+	if err := j.changeList(ctx, func(*objformat.List) error { return nil }); err != nil {
+		return err
+	}
+	saved := j.t.Saved()
+	saved.Shares = shares
+	return j.putList(ctx, saved)
+}
+
+// sharesFor returns the state of share groups with which the present list is saved. A topic that is not
+// tiered keeps that of its last backup, because the results of later work are in no backup either.
+func (j *job) sharesFor(ctx context.Context, present objformat.Saved) ([]byte, error) {
+	if present.Shares == nil || j.t.Config().Tiering.Enabled {
+		return present.Shares, nil
+	}
+	last, _, err := objformat.NewestList(ctx, j.s.store, j.t.Folder())
+	if err != nil && !errors.Is(err, objformat.ErrDamaged) {
+		return nil, err
+	}
+	if sameHistory := present.List.Version-last.List.Version < divergenceGap; err == nil && sameHistory {
+		return last.Shares, nil
+	}
+	return present.Shares, nil
 }
