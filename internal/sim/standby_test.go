@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"maps"
+	"strings"
 	"testing"
 	"time"
 
@@ -187,5 +188,17 @@ func TestGroupsThatLackAPositionAreNamed(t *testing.T) {
 		l.restart()
 		l.promote("t", true, 0)
 		l.awaitStatus(`the groups ["c" "d"] lack positions here`)
+	})
+}
+
+func TestAFailoverWithoutTheSchemasGivesNoIDAgain(t *testing.T) {
+	mirrored(t, "delete", func(l *linked, _ *source.Partition) {
+		create := adminapi.LinkCommand{Verb: "create", Settings: metadata.LinkSettings{Topics: "t", Groups: ".*"}}
+		l.execute(create, "")
+		l.source.Create(metadata.SchemasTopic, "compact", 0)
+		notes := fmt.Sprint(l.execute(create, "").Notes)
+		l.promote("t", true, 0)
+		l.require(l.w.LatestImage().SchemaFloor >= metadata.RecoveryGap, "the ids begin at 1")
+		l.require(strings.Contains(notes, "the source's schemas are not copied"), "create notes %s", notes)
 	})
 }

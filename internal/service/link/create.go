@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -73,6 +74,9 @@ func (c *command) listNewMirrors(ctx context.Context, md *sourceMetadata) error 
 	}
 	if slices.ContainsFunc(topics, func(t controller.NewTopic) bool { return t.Mirror.Topic == uuid.Nil }) {
 		c.note("the source gives its topics no ids: if you delete one there and create it again, delete its mirror too")
+	}
+	if md.topics[metadata.SchemasTopic] != nil && !c.Settings.Selects()(metadata.SchemasTopic) {
+		c.note("the source's schemas are not copied: add %s to --topics if this cluster's registry is to serve them", metadata.SchemasTopic)
 	}
 	if c.Settings.Groups == "" {
 		c.note("without --groups, no group's offsets are copied")

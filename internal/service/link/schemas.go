@@ -20,18 +20,16 @@ import (
 var errOwnSchemas = errors.New("the source's schemas are not copied, because this cluster has that topic already: " +
 	"if it has no schemas that you need, set its schema.registry=false and delete it; otherwise give the link --exclude _schemas")
 
-// copiesSchemas reports whether the link has, or may yet create, a mirror of the schemas.
-func (r *runningLink) copiesSchemas() bool {
+// reservesIDs reports whether the ids in the mirrors' records can be kept free: the link has a mirror
+// of the schemas, or this cluster has no schemas yet.
+func (r *runningLink) reservesIDs() bool {
 	t := r.Image().Topics.At(metadata.SchemasTopic)
-	if t == nil {
-		return r.link().Selects()(metadata.SchemasTopic)
-	}
-	return belongsTo(t, r.name) && t.Mirror.ReadOnly()
+	return t == nil || belongsTo(t, r.name) && t.Mirror.ReadOnly()
 }
 
 // copySchemaFloor raises the floor to the source's. Only Chronik names one.
 func (d *driver) copySchemaFloor(ctx context.Context) error {
-	if !d.copiesSchemas() {
+	if !d.reservesIDs() {
 		return nil
 	}
 	floor, err := askChronik[int32](ctx, d.source, adminapi.SchemaFloorTag)
@@ -44,7 +42,7 @@ func (d *driver) copySchemaFloor(ctx context.Context) error {
 // raiseSchemaFloor adds a new floor to a change that ends promotions, if these may lose schemas.
 func (r *runningLink) raiseSchemaFloor(ctx context.Context, change *controller.LinkChange) error {
 	img := r.Image()
-	if !r.copiesSchemas() || !losesSchemas(img, change) {
+	if !r.reservesIDs() || !losesSchemas(img, change) {
 		return nil
 	}
 	// An older node would ignore the floor. But a failover must not wait for the end of an upgrade.
@@ -64,7 +62,7 @@ func (r *runningLink) raiseSchemaFloor(ctx context.Context, change *controller.L
 	return nil
 }
 
-// losesSchemas reports whether a change promotes the schemas by force. If they have no mirror yet,
+// losesSchemas reports whether a change promotes the schemas by force. If they have no mirror,
 // that holds for a forced promotion of the link's last mirrors.
 func losesSchemas(img *metadata.Image, change *controller.LinkChange) bool {
 	forced := func(t *metadata.Topic) bool { return change.Mirrors[t.ID] != nil && t.Mirror.Forced }
