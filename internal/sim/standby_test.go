@@ -202,3 +202,18 @@ func TestAFailoverWithoutTheSchemasGivesNoIDAgain(t *testing.T) {
 		l.require(strings.Contains(notes, "the source's schemas are not copied"), "create notes %s", notes)
 	})
 }
+
+func TestAForcedPromotionNamesSkippedTopicsAndTriedGroups(t *testing.T) {
+	mirrored(t, "delete", func(l *linked, _ *source.Partition) {
+		own := &kmsg.CreateTopicsRequest{Version: 4, TimeoutMillis: 1000, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "results", NumPartitions: 1, ReplicationFactor: 3}}}
+		askAny(l, own, func(resp *kmsg.CreateTopicsResponse) error { return kerr.ErrorForCode(resp.Topics[0].ErrorCode) })
+		l.source.Create("results", "delete", 0)
+		l.commit("shop", "t", 9)
+		l.awaitStatus(`the groups ["shop"] have read t here`)
+		l.source.Down = true
+		l.restart()
+		l.promote("t", true, 0)
+		l.awaitStatus("may skip work whose results belong in [results]")
+		l.awaitStatus(`the groups ["shop"] had read t before its promotion`)
+	})
+}

@@ -42,6 +42,8 @@ type Link struct {
 	// Unplaced has the groups that have a position at the source in a partition where they have none
 	// here, each with one such topic.
 	Unplaced map[string]string `json:",omitempty"`
+	// Tried lists for people, by topic, the groups that have read its mirror and keep their own positions.
+	Tried map[string][]string `json:",omitempty"`
 }
 
 // Check validates the settings.

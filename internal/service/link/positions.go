@@ -77,7 +77,7 @@ func (d *driver) installIfReady(ctx context.Context) {
 	if err == nil || d.startsHeld >= d.Patience {
 		d.releaseStarts(ctx, r, here.Reports)
 	}
-	d.installErr = err
+	d.installErr = cmp.Or(err, d.storeTried(ctx, err == nil))
 }
 
 var errStartsBehind = errors.New("the mirrors have yet to delete records that the source has deleted")
@@ -128,6 +128,50 @@ func (d *driver) storePassedOver(ctx context.Context, topics map[string]string) 
 	next.Version++
 	next.PassedOver = topics
 	return controller.ChangeLink(ctx, d.Controller, controller.LinkChange{Name: d.name, Link: &next})
+}
+
+// storeTried makes metadata.Link.Tried follow d.kept. complete says that all groups have answered.
+func (d *driver) storeTried(ctx context.Context, complete bool) error {
+	next := *d.link()
+	tried := map[string][]string{}
+	for topic, groups := range next.Tried {
+		if !complete || wasForced(d.Image().Topics.At(topic), d.name) {
+			tried[topic] = groups
+		}
+	}
+	for topic := range d.kept {
+		tried[topic] = d.kept.of(topic)
+	}
+	if maps.EqualFunc(tried, next.Tried, slices.Equal) {
+		return nil
+	}
+	next.Tried = tried
+	return d.storeNames(ctx, next)
+}
+
+// storeNames commits a copy of the link in which only names of groups have changed.
+func (d *driver) storeNames(ctx context.Context, next metadata.Link) error {
+	next.Version++
+	err := controller.ChangeLink(ctx, d.Controller, controller.LinkChange{Name: d.name, Link: &next})
+	if err == nil && d.version == next.Version-1 {
+		d.version = next.Version // Groups that come and go must not make all duties due each time.
+	}
+	return err
+}
+
+// failoverNotes names all that may let groups skip work after a forced promotion of a link's topics.
+func failoverNotes(img *metadata.Image, name string, l *metadata.Link, topics []*metadata.Topic) []string {
+	if !slices.ContainsFunc(topics, func(t *metadata.Topic) bool { return !wasDrained(t) }) {
+		return nil
+	}
+	notes := append(passedOverNotes(img, l), unplacedNotes(img, l)...)
+	for _, topic := range slices.Sorted(maps.Keys(l.Tried)) {
+		if wasForced(img.Topics.At(topic), name) { // Until then notePositions names them.
+			notes = append(notes, fmt.Sprintf("the groups %q had read %s before its promotion, and lack the source's positions: "+
+				"if that was a test, set them back with chronik group seek, or they skip work", l.Tried[topic], topic))
+		}
+	}
+	return notes
 }
 
 // wasForced reports whether a link has promoted a topic by force. t may be nil.

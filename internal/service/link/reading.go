@@ -35,6 +35,8 @@ type reading struct {
 	md *sourceMetadata
 	// ends are the high watermarks of all partitions that have a mirror, or are about to get one.
 	ends offsets
+	// taken are the selected topics that get no mirror, because this cluster has their names already.
+	taken []string
 	// waited is for how long the reading has waited while the source answered. The time after the loss
 	// of a source does not count, because the missing results will never come.
 	waited time.Duration
@@ -64,7 +66,9 @@ func (d *driver) readEnds(ctx context.Context, r *reading) error {
 	img := d.Image()
 	mirrors := topicsOf(img, d.name, metadata.Copying, metadata.Draining)
 	all := r.md.leaders(mirrors...)
-	for _, name := range selectTopics(selection{img: img, name: d.name, link: d.link(), md: r.md, theirs: theirs}, &outcome{}) {
+	selected := selection{img: img, name: d.name, link: d.link(), md: r.md, theirs: theirs}
+	r.taken = selected.taken()
+	for _, name := range selectTopics(selected, &outcome{}) {
 		all = append(all, r.md.topics[name].partitions...)
 	}
 	r.ends = offsets{}
@@ -121,6 +125,9 @@ type verdict struct {
 // judge decides whether a reading may be installed. excused is from the verdict on the last one.
 func (r *reading) judge(img *metadata.Image, here reports, excused offsets, limits Limits) verdict {
 	v := verdict{awaited: map[string]bool{}, passedOver: map[string]string{}, excused: offsets{}}
+	for _, name := range r.taken {
+		v.passedOver[name] = "was missing, because this cluster had a topic of that name"
+	}
 	for tp, end := range r.ends {
 		p := progressOf(img.Topics.At(tp.Topic), tp.Partition, here)
 		if p.Stable >= end {

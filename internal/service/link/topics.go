@@ -97,6 +97,19 @@ type selection struct {
 	theirs map[string]*metadata.Mirror // the source's own mirrors
 }
 
+// taken returns the selected topics whose names this cluster uses for other topics.
+func (s selection) taken() (names []string) {
+	selects := s.link.Selects()
+	for name, t := range s.md.topics {
+		here := s.img.Topics.At(name)
+		copyable := !t.internal && !isSystemTopic(name) && !s.theirs[name].ReadOnly()
+		if here != nil && !belongsTo(here, s.name) && copyable && selects(name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // selectTopics decides which of the source's topics get a new mirror. It returns their sorted names.
 func selectTopics(s selection, o *outcome) []string {
 	selects := s.link.Selects()

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/partition/share"
@@ -93,13 +92,8 @@ func (d *driver) nameUnplaced(ctx context.Context) error {
 	if maps.Equal(unplaced, next.Unplaced) {
 		return nil
 	}
-	next.Version++
 	next.Unplaced = unplaced
-	err := controller.ChangeLink(ctx, d.Controller, controller.LinkChange{Name: d.name, Link: &next})
-	if err == nil && d.version == next.Version-1 {
-		d.version = next.Version // Groups that come and go must not make all duties due each time.
-	}
-	return err
+	return d.storeNames(ctx, next)
 }
 
 // decideUnplaced returns the next metadata.Link.Unplaced. A group stays in it if none of its places is
