@@ -50,10 +50,16 @@ func (c *command) planAdoption(
 	const orUnseen = "or the link's user may not describe that cluster"
 	next := c.change.Link
 	selects := next.Selects()
-	for _, t := range originals {
-		if c.All && selects(t.Name) {
-			c.Topics = append(c.Topics, t.Name)
+	for _, name := range slices.Sorted(maps.Keys(theirs)) {
+		t := c.img.Topics.At(name)
+		fromHere := md.topics[name] != nil && theirs[name].Cluster == c.img.ClusterID && !theirs[name].ReadOnly()
+		copiedAnew := t == nil || belongsTo(t, c.Name) && t.Mirror.ReadOnly()
+		if c.All && selects(name) && (slices.Contains(originals, t) || fromHere && copiedAnew) {
+			c.Topics = append(c.Topics, name)
 		}
+	}
+	if next.Paused {
+		c.note("link %s is paused, and copies nothing before chronik link resume %[1]s", c.Name)
 	}
 	if len(c.Topics) == 0 {
 		return errors.New("the source has no promoted mirror of a topic here, " + orUnseen)
@@ -109,6 +115,7 @@ func checkAdoptable(t *metadata.Topic, promoted *metadata.Mirror, here reports) 
 	if promoted.Failed || len(promoted.Ends) != len(t.Partitions) {
 		return fmt.Errorf("the copy of %s had failed, or lacked partitions: save what you need, and %s", t.Name, remedy)
 	}
+	var differences []error
 	for i, end := range promoted.Ends {
 		r, known := here[t.Partitions[i].Group]
 		switch {
@@ -118,11 +125,14 @@ func checkAdoptable(t *metadata.Topic, promoted *metadata.Mirror, here reports) 
 			// This comes first, because the command that saves the records would stop at the transaction.
 			return fmt.Errorf("%s-%d has an open transaction: wait for its timeout", t.Name, i)
 		case r.End > end:
-			return fmt.Errorf("%s-%d has %d offsets that its copy lacks: save them with %s, "+
-				"look at the other partitions, and %s", t.Name, i, r.End-end, saveCommand(t.Name, int32(i), end), remedy)
+			differences = append(differences, fmt.Errorf("%s-%d has %d offsets that its copy lacks: save them with %s",
+				t.Name, i, r.End-end, saveCommand(t.Name, int32(i), end)))
 		case r.End < end:
-			return fmt.Errorf("%s-%d has lost records that its copy has: %s", t.Name, i, remedy)
+			differences = append(differences, fmt.Errorf("%s-%d has lost records that its copy has: save what you need", t.Name, i))
 		}
 	}
-	return nil
+	if differences == nil {
+		return nil
+	}
+	return fmt.Errorf("%w, and %s", errors.Join(differences...), remedy)
 }

@@ -21,6 +21,7 @@ func TestOnlyATopicWithTheRecordsOfItsCopyIsAdopted(t *testing.T) {
 	}{
 		{"the same records", promoted, endsAt(20, 20), ""},
 		{"more records", promoted, endsAt(23, 23), "t-1 has 3 offsets that its copy lacks"},
+		{"more in both", promoted, reports{1: {End: 11, Stable: 11}, 2: {End: 23, Stable: 23}}, "--partition 1 --from 20"},
 		{"fewer records", promoted, endsAt(19, 19), "t-1 has lost records"},
 		{"an open transaction", promoted, endsAt(20, 23), "t-1 has an open transaction"},
 		{"no leader", promoted, reports{}, "t-0 has no leader"},
@@ -48,4 +49,14 @@ func TestOnlyTheOriginalOfAPromotedMirrorCanBeAdopted(t *testing.T) {
 			t.Errorf("%s: %v can be adopted", c.name, namesOf(got))
 		}
 	}
+}
+
+func TestAdoptingAllSucceedsAfterAllTopicsWereDeleted(t *testing.T) {
+	c := &command{img: imageOf()}
+	c.All = true
+	c.change.Link = &metadata.Link{LinkSettings: metadata.LinkSettings{Topics: ".*"}, Paused: true}
+	md := &sourceMetadata{topics: map[string]*sourceTopic{"t": {id: sourceID}}}
+	theirs := map[string]*metadata.Mirror{"t": {Cluster: "here", Topic: topicID, Stage: metadata.Promoted}}
+	checkError(t, "adopt", c.planAdoption(md, theirs, nil, nil), "")
+	checkFindings(t, "adopt", c.outcome, "is paused")
 }

@@ -126,6 +126,8 @@ func selectTopics(s selection, o *outcome) []string {
 			o.note("%s is skipped: it belongs to the source cluster itself", name)
 		case here.OfRegistry() && s.theirs[name] == nil:
 			o.problem(name, errOwnSchemas)
+		case here != nil && s.theirs[name] != nil && s.theirs[name].Topic == here.ID && !s.theirs[name].ReadOnly():
+			o.note("%s is skipped: a topic of that name exists already in this cluster; chronik link adopt makes it a mirror", name)
 		case here != nil:
 			o.note("%s is skipped: a topic of that name exists already in this cluster", name)
 		case s.theirs[name].ReadOnly():
