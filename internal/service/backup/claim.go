@@ -18,7 +18,8 @@ func decideClaim(present objformat.Owner, cluster string, takeOver bool) (objfor
 	case present.Cluster == cluster:
 		return present, nil
 	case present.Epoch > 0 && !takeOver:
-		return objformat.Owner{}, fmt.Errorf("%w, %s: put another prefix into --remote-url",
+		return objformat.Owner{}, fmt.Errorf("%w, %s: put another prefix into --remote-url, "+
+			"or replace that cluster with --restore and --take-over",
 			tier.ErrForeign, present.Cluster)
 	}
 	return objformat.Owner{Epoch: present.Epoch + 1, Cluster: cluster}, nil

@@ -66,7 +66,7 @@ func (a *attempt) pinCluster(ctx context.Context) (result, error) {
 			return result{}, fmt.Errorf("%w in %d rounds; %v", errStuck, void, err)
 		}
 		a.log.Info("a backup chooses another moment", "backup", a.backup.Name, "reason", err)
-		if err := a.pause(ctx, next.pause, err.Error()); err != nil {
+		if err := a.pause(ctx, next.pause, "it tries again, because "+err.Error()); err != nil {
 			return result{}, err
 		}
 	}

@@ -26,6 +26,10 @@ func (s *Service) Restore(ctx context.Context, waitsFor func(string)) error {
 	if s.Settings.Restore == "" {
 		return nil
 	}
+	if s.Tier.Image().Bucket.Restored {
+		s.log.Warn("--restore is ignored, because the cluster is restored already: "+
+			"to restore another backup, start all nodes with empty data directories", "backup", s.Settings.Restore)
+	}
 	r := clusterRestore{Service: s, foreign: s.Tier.Foreign != nil}
 	var logged string
 	for !s.Tier.Image().Bucket.Restored {

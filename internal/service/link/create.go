@@ -70,7 +70,7 @@ func (c *command) listNewMirrors(ctx context.Context, md *sourceMetadata) error 
 	topics, err := c.source.newTopics(ctx, c.change.Link, md, &c.outcome)
 	c.addSizes(ctx, topics, md)
 	if len(topics) == 0 && len(c.notes) == 0 && c.createsLink() {
-		c.note("the source shows this user no topic that matches %q", c.Settings.Topics)
+		c.note("the source shows this user no topic that matches %q: write '.*' for all names, or 'a|b' for two", c.Settings.Topics)
 	}
 	if slices.ContainsFunc(topics, func(t controller.NewTopic) bool { return t.Mirror.Topic == uuid.Nil }) {
 		c.note("the source gives its topics no ids: if you delete one there and create it again, delete its mirror too")

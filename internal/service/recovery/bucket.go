@@ -109,7 +109,7 @@ func (r *round) readClaim(ctx context.Context) (objformat.Owner, error) {
 	return objformat.Owner{}, nil
 }
 
-var errOtherBucket = errors.New("lacks the --remote-url of the cluster's bucket")
+var errOtherBucket = errors.New("does not find the cluster's bucket: check its --remote-url, and that a directory is mounted")
 
 func (r *round) compareWithNewest(ctx context.Context, s *survey, claim objformat.Owner) error {
 	saved, name, err := objformat.NewestList(ctx, r.cfg.Store, objformat.FolderOf(s.ref.Topic.ID, s.ref.Partition.Index))

@@ -17,7 +17,8 @@ var (
 	ErrForeign = errors.New("the bucket and prefix belong to another cluster")
 
 	errOtherBucket = errors.New("the cluster has used another bucket or prefix: " +
-		"give all nodes the same --remote-url; if that bucket is lost, start them once with --take-over")
+		"give all nodes the same --remote-url, and mount it if it is a directory; " +
+		"if that bucket is lost, start them once with --take-over")
 	errCopied = errors.New("a cluster and a copy of its data directories have both used this bucket and prefix, " +
 		"so neither writes or deletes there")
 )
@@ -39,7 +40,8 @@ func checkOwner(o ownership) error {
 		return fmt.Errorf("%w, %s: this node's --remote-url is wrong, "+
 			"or that cluster was restored with --take-over and this one must stop", ErrForeign, o.owner.Cluster)
 	case foreign:
-		return fmt.Errorf("%w, %s: put another prefix into --remote-url", ErrForeign, o.owner.Cluster)
+		return fmt.Errorf("%w, %s: put another prefix into --remote-url, "+
+			"or replace that cluster with --restore and --take-over", ErrForeign, o.owner.Cluster)
 	case !o.claimed:
 		return ErrUnclaimed
 	case o.owner.Epoch == 0:

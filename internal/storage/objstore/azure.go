@@ -39,7 +39,7 @@ func (d *azure) keys() (key []byte, token string, err error) {
 	}
 	token = strings.TrimPrefix(get("AZURE_STORAGE_SAS_TOKEN"), "?")
 	if key, err = base64.StdEncoding.DecodeString(get("AZURE_STORAGE_KEY")); err != nil || len(key)+len(token) == 0 {
-		err = noKeys("AZURE_STORAGE_KEY (in base64) or AZURE_STORAGE_SAS_TOKEN")
+		err = noKeys("AZURE_STORAGE_KEY (in base64) or AZURE_STORAGE_SAS_TOKEN", d.file)
 	}
 	return key, token, err
 }

@@ -1,6 +1,10 @@
 package objstore
 
-import "testing"
+import (
+	"os"
+	"strings"
+	"testing"
+)
 
 func TestKeysAreReadAsPeopleSaveThem(t *testing.T) {
 	const shared = "[work]\naws_access_key_id = w\naws_session_token = t\n\n[default] ; mine\naws_access_key_id=d\n"
@@ -22,4 +26,10 @@ func TestKeysAreReadAsPeopleSaveThem(t *testing.T) {
 	}
 	_, err := parseKeyFile(shared).choose("home")
 	says(t, err, `one of ["work" "default"]`)
+}
+
+func TestAFileWithoutKeysIsNamed(t *testing.T) {
+	if _, err := staticKeys(os.DevNull, ""); err == nil || !strings.Contains(err.Error(), os.DevNull+" needs") {
+		t.Error(err)
+	}
 }

@@ -117,6 +117,7 @@ func TestAnswersAreExplained(t *testing.T) {
 		status     int
 		code, want string
 	}{
+		{400, "ExpiredToken", "renew the keys"},
 		{403, "RequestTimeTooSkewed", "clock differs"}, {301, "PermanentRedirect", "region=eu-north-1"}, {503, "SlowDown", "throttles"},
 		{403, "QuotaExceeded", "is full"}, {404, "", "bucket does not exist"}, {500, "InternalError", "has failed"}, {200, "", "no listing"},
 	} {
@@ -135,7 +136,7 @@ func TestBadURLsAreRefusedWithoutTheirSecrets(t *testing.T) {
 	for address, want := range map[string]string{
 		"bucket": "not a URL", "s3://key:hush@b" + local: "no keys: they come", "s3://b" + local + "&secret=hush": "unknown parameter",
 		"s3://b/../x" + local: "only letters", "s3://b:9000" + local: "endpoint=", "s3://b?endpoint=127.0.0.1": "must have the form",
-		"file://x/y": "file:///", "s3://b" + local: "set AWS_ACCESS_KEY_ID", "azblob://b" + local + "&account=a": "set AZURE_STORAGE_KEY",
+		"file://x/y": "file:///", "s3://b" + local: "needs AWS_ACCESS_KEY_ID", "azblob://b" + local + "&account=a": "needs AZURE_STORAGE_KEY",
 	} {
 		_, err := Open(address)
 		if says(t, err, want); strings.Contains(fmt.Sprint(err), "hush") {

@@ -75,6 +75,10 @@ func Open(address string) (Store, error) {
 // ofInstance is the value of the parameter credentials that asks the machine's platform for them.
 const ofInstance = "instance"
 
-func noKeys(names string) error {
+func noKeys(names, file string) error {
+	if file != "" {
+		return fmt.Errorf("no keys for the bucket: %s needs %s as lines NAME=VALUE, in the chosen profile if it has any; "+
+			"CSV, JSON and single sign-on are not read", file, names)
+	}
 	return fmt.Errorf("no keys for the bucket: set %s in the environment, or in a file that the URL names with credentials=FILE", names)
 }

@@ -189,6 +189,8 @@ func explain(resp *http.Response) error {
 		remedy = "the bucket is full: enlarge it"
 	case status >= 500, status == http.StatusRequestTimeout, e.Code == "RequestTimeout", e.Code == "BadDigest", e.Code == "Md5Mismatch":
 		return fmt.Errorf("the store has failed (%s)", said)
+	case e.Code == "ExpiredToken", e.Code == "InvalidToken":
+		remedy = "renew the keys and their session token"
 	case strings.HasPrefix(e.Code, "KMS."):
 		remedy = "check the KMS key: it must be enabled, and in the bucket's region"
 	case status == http.StatusRequestedRangeNotSatisfiable:

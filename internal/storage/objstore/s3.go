@@ -92,7 +92,7 @@ func staticKeys(file, profile string) (v credentials.Value, err error) {
 	}
 	v.AccessKeyID, v.SecretAccessKey, v.SessionToken = get("AWS_ACCESS_KEY_ID"), get("AWS_SECRET_ACCESS_KEY"), get("AWS_SESSION_TOKEN")
 	if v.AccessKeyID == "" || v.SecretAccessKey == "" {
-		err = fmt.Errorf("%w; on AWS, credentials=instance takes the role of the machine or pod", noKeys("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"))
+		err = fmt.Errorf("%w; on AWS, credentials=instance takes the role of the machine or pod", noKeys("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", file))
 	}
 	return v, err
 }

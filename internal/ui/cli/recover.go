@@ -82,7 +82,8 @@ func (o *recoverOptions) run(dir string, out io.Writer) error {
 	if err := plan.Schedule(); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "\nDone. Start the nodes %v with their usual settings. The log of node %d then has the recovered ends, and any torn transactions.\n"+
+	fmt.Fprintf(out, "\nDone. Start the nodes %v with their usual settings. The log of node %d then has the recovered ends, and the open transactions that it aborts.\n"+
+		"Committed transactions may lack lost records, and groups may be past work whose results are lost.\n"+
 		"After that, start the nodes %v with empty data directories. Topics get their replicas back by themselves.\n",
 		append([]int32{plan.Node}, plan.Keep...), plan.Node, plan.Lost)
 	return nil

@@ -213,6 +213,9 @@ func (c *Conn) send(ctx context.Context, req kmsg.Request) (kmsg.Response, error
 	case strings.Contains(err.Error(), "tls: certificate required"): // The alert's type is private.
 		return nil, fmt.Errorf("the source's broker %s: %w: name a client certificate in ssl.keystore.location",
 			c.addr, err)
+	case strings.Contains(err.Error(), "tls: bad certificate"):
+		return nil, fmt.Errorf("the source's broker %s: %w: name a client certificate that it trusts in ssl.keystore.location, "+
+			"as the only key of that store", c.addr, err)
 	case c.asked <= 2: // A broker that expects TLS or a login just hangs up.
 		return nil, fmt.Errorf("the source's broker %s: %w: check the port and security.protocol", c.addr, err)
 	}

@@ -38,6 +38,8 @@ func (p properties) storeAsPEM(name string, raw []byte) (string, error) {
 	case !withKey && name != "ssl.truststore.location":
 	case bytes.HasPrefix(raw, jksMagic):
 		s, err = readJKS(raw, password, cmp.Or(p.get("ssl.key.password"), password), withKey)
+	case !withKey && isCertificate(raw): // as keytool -exportcert writes it
+		s.certificates = [][]byte{raw}
 	case bytes.HasPrefix(raw, pkcs12Magic):
 		s, err = readPKCS12(raw, password, withKey)
 	}
@@ -52,6 +54,11 @@ func (p properties) storeAsPEM(name string, raw []byte) (string, error) {
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: s.key})...)
 	}
 	return string(text), nil
+}
+
+func isCertificate(der []byte) bool {
+	_, err := x509.ParseCertificate(der)
+	return err == nil
 }
 
 // readJKS returns the first key with its chain, or else the trusted certificates.

@@ -2,6 +2,7 @@ package dial
 
 import (
 	"crypto/x509"
+	"encoding/pem"
 	"strings"
 	"testing"
 )
@@ -39,5 +40,18 @@ func TestStoresOfKeytoolAndOpenSSL(t *testing.T) {
 		if err != nil || own.Subject.CommonName != "mover" {
 			t.Errorf("%+v: the certificate of %s: %v", c, own.Subject, err)
 		}
+	}
+}
+
+func TestACertificateInDERIsATruststore(t *testing.T) {
+	const name = "ssl.truststore.location"
+	p := properties{dir: "testdata", values: map[string]string{name: "trust.jks"}}
+	want, err := p.readPEM(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	block, _ := pem.Decode([]byte(want))
+	if got, err := p.storeAsPEM(name, block.Bytes); got != want {
+		t.Errorf("got %q (%v)", got, err)
 	}
 }
