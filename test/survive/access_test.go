@@ -19,8 +19,8 @@ const clerksPassword = "a-long-secret"
 
 func (access) setUp(c *cluster) {
 	createClerk(c)
-	c.run("topic create receipts -p 1")
-	c.run("acl allow clerk write --topic receipts")
+	c.run("topic create tills -p 1")
+	c.run("acl allow clerk write --topic tills")
 }
 
 // createClerk creates what a link does not copy.
@@ -39,11 +39,11 @@ func clerk(ctx context.Context, c *cluster) *kgo.Client {
 
 func (access) work(ctx context.Context, c *cluster, l *ledger) {
 	cl := clerk(ctx, c)
-	l.repeat(ctx, 5*pace, func(_ int, id string) error { return produce(ctx, cl, "receipts", id, "paid") })
+	l.repeat(ctx, 5*pace, func(_ int, id string) error { return produce(ctx, cl, "tills", id, "paid") })
 }
 
 func (access) check(c *cluster, l *ledger, p promise) {
-	l.checkKept(c, "receipts", p)
+	l.checkKept(c, "tills", p)
 	for _, list := range []string{"user list", "quota list"} {
 		if out := c.run(list); strings.Contains(out, "clerk") != p.users {
 			c.t.Fatalf("chronik %s prints:\n%s", list, out)
@@ -55,7 +55,7 @@ func (access) check(c *cluster, l *ledger, p promise) {
 	ctx, cancel := context.WithCancel(c.bounded())
 	defer cancel()
 	cl := clerk(ctx, c)
-	c.must(produce(ctx, cl, "receipts", "check", "paid"))
+	c.must(produce(ctx, cl, "tills", "check", "paid"))
 	if err := produce(ctx, cl, "credits", "theft", 1); !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		c.t.Errorf("a write without the permission gets %v", err)
 	}
