@@ -24,7 +24,7 @@ func TestTopicConfigHasKafkasDefaults(t *testing.T) {
 		MaxMessageBytes: 1048588, TimestampBeforeMaxMs: math.MaxInt64, TimestampAfterMaxMs: 3600000,
 		Levels: record.Levels{Gzip: -1, LZ4: 9, Zstd: 3}, Compaction: Compaction{MinDirtyRatio: 0.5, DeleteRetention: 24 * time.Hour},
 		ProducerExpiry: 24 * time.Hour, ProducerCheck: 10 * time.Minute,
-		Segment: segment.Config{SegmentBytes: 1 << 30, SegmentAge: week, RetentionBytes: -1, RetentionAge: week},
+		Segment: segment.Config{SegmentBytes: 1 << 30, SegmentAge: week, RetentionBytes: -1, RetentionAge: week, Scheduled: time.Hour},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("defaults:\n got %+v\nwant %+v", got, want)
