@@ -26,11 +26,16 @@ const (
 func (s *Shares) lockJobs(q *shareQueue, t *share.Take, maxBytes int, w *Waiter) (Delivery, error) {
 	d := Delivery{member: t.Member, queue: q}
 	takenBefore := t.Taken
-	end := s.p.Readable(q.Settings.Committed)
+	settings := q.Settings
+	end := s.p.Readable(settings.Committed)
 	q.Skip(0, s.p.st.start) // A group may have been set to an offset below the log start.
 	aheadErr := s.readAhead(q, t, end)
 	if !s.serves(q) {
 		return Delivery{}, multiraft.ErrNotLeader
+	}
+	if q.Settings != settings { // The group may have another end now, or no agenda.
+		s.changed(q, nil)
+		return d, nil
 	}
 	marks := q.Relock(t, s.now(q.lead))
 	d.unsent = &unsentLocks{member: t.Member, again: len(marks) > 0}
@@ -91,8 +96,9 @@ func (q *shareQueue) awaits(err error) error {
 }
 
 // readAhead fills the agenda until it has enough jobs for t. A fetch that has some does not read far
-// for more.
+// for more. It stops when the settings change, because end belongs to them.
 func (s *Shares) readAhead(q *shareQueue, t *share.Take, end int64) error {
+	settings := q.Settings
 	for spent := 0; spent < jobReadBytes || spent < jobStepBytes && q.Ready(end, 1) == 0; {
 		r := q.BeginReading(t, end)
 		if r == nil {
@@ -116,7 +122,7 @@ func (s *Shares) readAhead(q *shareQueue, t *share.Take, end int64) error {
 			q.noteSizes(&h)
 		}
 		s.advance(q)
-		if q.EndReading(r); err != nil {
+		if q.EndReading(r); err != nil || q.Settings != settings {
 			return err
 		}
 	}

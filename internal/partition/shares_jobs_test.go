@@ -1,0 +1,63 @@
+package partition
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/partition/share"
+)
+
+// jobWorker is the member of a share group that begins at offset 0.
+type jobWorker struct {
+	c *cluster
+	ShareMember
+}
+
+func newJobWorker(c *cluster, rules share.Rules) *jobWorker {
+	c.leader.p.Shares().Commit(share.Op{Kind: share.Create, Group: "g", Stamp: share.Stamp{Log: 1}}, nil)
+	c.flow()
+	set := share.Settings{LockDuration: time.Hour, DeliveryLimit: 5, MaxLocks: 100, Rules: rules}
+	return &jobWorker{c, ShareMember{Group: "g", ID: "w", Settings: set}}
+}
+
+// take returns the offsets that a fetch locks.
+func (w *jobWorker) take() (offsets []int64) {
+	w.c.t.Helper()
+	d, err := w.c.leader.p.Shares().Lock(&w.ShareMember, &share.Take{Member: w.ID, Most: 100}, 1<<20, nil)
+	if err != nil {
+		w.c.t.Fatal(err)
+	}
+	w.c.flow()
+	for _, m := range d.Locked {
+		for at := m.First; at < m.End; at++ {
+			offsets = append(offsets, at)
+		}
+	}
+	return offsets
+}
+
+func (w *jobWorker) takes(want ...int64) {
+	w.c.t.Helper()
+	if got := w.take(); !slices.Equal(got, want) {
+		w.c.t.Fatalf("the worker gets %v, want %v", got, want)
+	}
+}
+
+func TestAChangeOfIsolationDuringAReadSkipsNoJob(t *testing.T) {
+	c, _ := newTransactional(t, 1)
+	w := newJobWorker(c, share.Rules{Timed: true})
+	c.sendTxn(batchSpec{producer: 7})
+	c.flow()
+	later := *w
+	later.Settings.Committed = true
+	c.leader.fs.SetHook(func(vfs.Op, string, time.Duration) {
+		c.leader.fs.SetHook(nil)
+		c.leader.p.Shares().Acknowledge(&later.ShareMember, nil, false, nil)
+	})
+	w.takes()
+	if at, _, err := c.leader.p.Shares().Progress("g"); err != nil || at.Lag != 1 {
+		t.Errorf("the open transaction's job is finished: %+v, %v", at, err)
+	}
+}
