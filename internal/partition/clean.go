@@ -152,6 +152,9 @@ func (c *Clean) Step(max int64) (done bool, err error) {
 	if done {
 		p.upkeep.tombstonesWait.Store(c.job.Progress().Waits)
 	}
+	if pass := c.job.Progress(); done && pass.Records > 0 {
+		p.shares.compacted(pass.To)
+	}
 	return done, nil
 }
 

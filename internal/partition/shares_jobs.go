@@ -2,6 +2,7 @@ package partition
 
 import (
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/partition/share"
@@ -127,6 +128,20 @@ func (s *Shares) readAhead(q *shareQueue, t *share.Take, end int64) error {
 		}
 	}
 	return nil
+}
+
+// compacted is called when compaction has removed records below an offset.
+func (s *Shares) compacted(below int64) {
+	s.lock()
+	defer s.unlock()
+	if s.lead == nil {
+		return
+	}
+	for _, id := range slices.Sorted(maps.Keys(s.lead.queues)) {
+		q := s.lead.queues[id]
+		q.Compacted(below)
+		s.changed(q, nil)
+	}
 }
 
 var errEnoughJobs = errors.New("the agenda takes no more jobs")

@@ -61,3 +61,26 @@ func TestAChangeOfIsolationDuringAReadSkipsNoJob(t *testing.T) {
 		t.Errorf("the open transaction's job is finished: %+v, %v", at, err)
 	}
 }
+
+func TestAJobForLaterThatWasCompactedFreesItsKey(t *testing.T) {
+	c := newCluster(t, 1, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+	c.elect(0, false)
+	w := newJobWorker(c, share.Rules{Ordered: true, Timed: true})
+	later := c.clk.Now().Add(50 * time.Minute).UnixMilli()
+	c.writeStamped(later, "a", []byte("replaced"))
+	c.write("a", []byte("due"))
+	c.write("b", []byte("replaced at work"))
+	c.write("b", []byte("next"))
+	for range 3 { // These end the segment.
+		c.writeStamped(later, "c", make([]byte, 3000))
+	}
+	w.takes(2)
+	c.advance(2 * time.Minute)
+	if removed := c.leader.clean().Records; removed < 2 {
+		t.Fatalf("compaction has removed %d records", removed)
+	}
+	w.takes() // A job that a worker has still holds up its key.
+	c.leader.p.Shares().Acknowledge(&w.ShareMember, []share.Ack{{First: 2, Last: 2, Types: []int8{share.Accept}}}, false, nil)
+	c.flow()
+	w.takes(1, 3)
+}

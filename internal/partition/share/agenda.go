@@ -20,6 +20,7 @@ type agenda struct {
 	ready func(*job)
 
 	trimmed    int64 // the log start that it knows
+	compacted  int64 // compaction may have removed some of its jobs below this offset
 	reading    bool  // a fetch reads on
 	unreadable int64 // the offset of a record that can't be decoded, or none
 	lastTime   int64 // the timestamp of the job that was added last

@@ -125,9 +125,34 @@ func (q *Queue) nextJob(from, end int64) (Mark, bool) {
 	}
 }
 
+// Compacted tells the queue that compaction has removed records below an offset. A fetch notices that
+// only once a job is due, and until then the job would hold up its key. So the jobs are read again.
+func (q *Queue) Compacted(below int64) {
+	if q.Waiting().Time > 0 {
+		q.agenda.compacted = max(q.agenda.compacted, below)
+	}
+}
+
+// rereadsAgenda reports whether it is time for that. A removed job must hold up its key for as long as
+// a member works on it.
+func (q *Queue) rereadsAgenda() bool {
+	if q.agenda == nil || q.agenda.compacted == 0 {
+		return false
+	}
+	for r := range q.holds.pieces(0, q.agenda.compacted) {
+		if r.v.why == locked {
+			return false
+		}
+	}
+	return true
+}
+
 // Advance tells the queue the time of day, in ms since 1970, and the start of the log. The jobs below
 // that are finished.
 func (q *Queue) Advance(wall, logStart int64) {
+	if q.rereadsAgenda() {
+		q.resetAgenda()
+	}
 	a := q.agenda
 	if a == nil {
 		return
@@ -235,7 +260,7 @@ func (q *Queue) BeginReading(t *Take, end int64) *Reading {
 func (q *Queue) EndReading(r *Reading) {
 	a := q.agenda
 	if a != r.agenda {
-		return // The settings have changed.
+		return // The agenda was begun anew.
 	}
 	a.reading = false
 	for _, j := range r.Jobs {
