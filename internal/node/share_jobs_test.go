@@ -91,3 +91,17 @@ func TestKeepingJobsNeedsTheRightToAlterTheirTopic(t *testing.T) {
 		j.want("its own", j.setAsClient(j.nodes[0], replace, config.ShareKeep, "jobs:1d"), nil)
 	}
 }
+
+func TestAGroupWithoutMembersKeepsTheJobsOfNewPartitions(t *testing.T) {
+	long.TestOrRace(t)
+	often := func(c *config.Node) { c.Kafka["offsets.retention.check.interval.ms"] = "100" }
+	j := startJobs(t, newTestCluster(t, 1, quickShares, often), 1)
+	j.configure(config.ShareKeep, "jobs:30d")
+	j.configure(config.ShareOffsetReset, "latest")
+	j.subscribe()
+	answerOf(j, shareJoin(-1))
+	_, err := kadm.NewClient(j.c).CreatePartitions(testContext(t), 1, "jobs")
+	j.decided(err)
+	produce(t, client(t, j.nodes), "jobs", 1, "job")
+	j.await("the starts that hold retention back", "[0+0 0+1]", j.progress)
+}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 	"github.com/chronik-go/chronik/internal/coord/group/share"
@@ -96,9 +97,20 @@ func (sg *shareGroup) env() *share.Env {
 	return &share.Env{
 		Topics:   c.topics(),
 		Round:    c.cfg.mirrorRound,
+		Keeps:    sg.keeps,
 		MaxSize:  c.cfg.Settings.ShareMaxSize,
 		MaxBytes: min(c.cfg.Limits.GroupBytes, sg.state.Bytes()+c.freeMemory()),
 	}
+}
+
+// keeps implements share.Env.Keeps.
+func (sg *shareGroup) keeps(topic string) bool {
+	image := sg.s.coordinator.cfg.Image
+	if image == nil {
+		return false
+	}
+	kept, _ := config.ParseKept(image().GroupConfigs.At(sg.g.id)[config.ShareKeep])
+	return kept[topic] > 0
 }
 
 // eagerInterval is the heartbeat interval of members whose partitions are being prepared.
@@ -207,13 +219,22 @@ func (sg *shareGroup) unloaded(s *shard) {
 	sg.calls = nil
 }
 
-// retention forgets deleted topics. A share group expires only when it has no topics left.
+// retention forgets deleted topics, and finds new partitions whose records the group keeps. A share
+// group expires only when it has no topics left.
 func (sg *shareGroup) retention(s *shard) func(string, *offset) (int64, bool) {
 	gone := func(t share.Topic) bool { return s.coordinator.topics().WithID(t.ID) == nil }
 	if listed := sg.state.Topics(); slices.ContainsFunc(listed, gone) {
 		s.afterRead(func() {
 			sg.enqueue(operation{run: func(ch *consumer.Change) error {
 				sg.state.Delete(ch, gone)
+				return nil
+			}, done: func(error) {}})
+		})
+	}
+	if len(sg.state.Unkept(sg.env())) > 0 {
+		s.afterRead(func() {
+			sg.enqueue(operation{run: func(ch *consumer.Change) error {
+				sg.state.Keep(ch, sg.env())
 				return nil
 			}, done: func(error) {}})
 		})

@@ -57,6 +57,8 @@ type Env struct {
 	MaxBytes int // the size beyond which the group must not grow
 	// Round returns how often a mirror has become one, and 0 for other topics. It may be nil.
 	Round func(topic string) int32
+	// Keeps reports whether the group keeps its unfinished records in a topic. It may be nil.
+	Keeps func(topic string) bool
 }
 
 // New returns a group without records.

@@ -74,14 +74,35 @@ func (g *Group) edit(ch *consumer.Change, some []Topic, f func(listed *Topic, gi
 	g.put(ch, kindTopics, "", encodeTopics(topics))
 }
 
-// Pending returns the topics whose state must be removed, or created for a member.
+// Pending returns the topics whose state must be removed, or created for a member or to keep records.
 func (g *Group) Pending(env *Env) (pending []Topic) {
 	for _, t := range g.topics {
-		if t.Deleting || t.Ready < t.Partitions && env.Topics.WithID(t.ID) != nil && g.subscribes(t.Name) {
+		if t.Deleting || t.Ready < t.Partitions && env.Topics.WithID(t.ID) != nil && (g.subscribes(t.Name) || env.keeps(t.Name)) {
 			pending = append(pending, t)
 		}
 	}
 	return pending
+}
+
+// keeps reports whether all partitions of a listed topic need state even without a member, because
+// only that holds retention back. A mirror follows its source instead.
+func (env *Env) keeps(topic string) bool {
+	return env.Keeps != nil && env.Keeps(topic) && env.round(topic) == 0
+}
+
+// Unkept returns the names of such topics in which some partitions may lack state.
+func (g *Group) Unkept(env *Env) (names []string) {
+	for _, t := range g.topics {
+		if now := env.Topics.WithID(t.ID); now != nil && t.Ready < now.Partitions && env.keeps(t.Name) {
+			names = append(names, t.Name)
+		}
+	}
+	return names
+}
+
+// Keep lists the new partitions of these topics, which makes them pending.
+func (g *Group) Keep(ch *consumer.Change, env *Env) {
+	g.track(ch, env, g.Unkept(env), func(string) bool { return true })
 }
 
 func (g *Group) subscribes(name string) bool {
