@@ -87,6 +87,12 @@ func (t *taking) fetch(until time.Time) error {
 	if err != nil {
 		return err
 	}
+	// Jobs that find no memory once they are locked lose an attempt. So the take waits for memory first,
+	// but holds none while it waits for jobs.
+	if err := x.memory.need(x.ctx, 2*pageBytes); err != nil {
+		return err
+	}
+	x.memory.set(0)
 	resp, err := ask[*kmsg.ShareFetchResponse](x.ctx, x, t.request(from, until))
 	if err != nil {
 		return err
