@@ -170,6 +170,7 @@ var upwardTests = map[string]string{
 	"internal/node/damagestatus_test.go":    "ui/client",
 	"internal/node/settings_test.go":        "ui/client",
 	"internal/node/share_directors_test.go": "ui/client",
+	"internal/node/share_requeue_test.go":   "ui/client",
 	"internal/node/sick_test.go":            "ui/client",
 }
 

@@ -223,13 +223,12 @@ func (r *requeuing) letter(ctx context.Context, letter *kgo.Record) error {
 		clear(r.seen)
 	}
 	r.seen[from] = true
-	// Whoever may write to the letters' topic must not reach other topics through this user.
-	if !slices.ContainsFunc(r.group.Partitions, func(p PartitionLag) bool { return p.Topic == from.topic && p.Partition == from.partition }) {
-		r.Gone++
-		return nil
-	}
 	ctx, cancel := r.steady(ctx)
 	defer cancel()
+	// Whoever may write to the letters' topic must not reach other topics through this user.
+	if !slices.ContainsFunc(r.group.Partitions, func(p PartitionLag) bool { return p.Topic == from.topic && p.Partition == from.partition }) {
+		return r.leaveOut(ctx, from.topic)
+	}
 	job := &kgo.Record{Key: letter.Key, Value: letter.Value, Headers: headers}
 	if job.Key == nil && job.Value == nil && len(headers) == 0 {
 		var err error
@@ -248,6 +247,17 @@ func (r *requeuing) letter(ctx context.Context, letter *kgo.Record) error {
 		}
 	}
 	r.Jobs[from.topic]++
+	return nil
+}
+
+// leaveOut counts a letter whose topic the group's description lacks. It fails if the user may not see that
+// topic, because the bookmark would pass a letter that another user can queue.
+func (r *requeuing) leaveOut(ctx context.Context, topic string) error {
+	_, err := r.Topic(ctx, topic)
+	if err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) && !errors.Is(err, kerr.InvalidTopicException) {
+		return err
+	}
+	r.Gone++
 	return nil
 }
 
