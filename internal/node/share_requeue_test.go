@@ -50,3 +50,10 @@ func TestLettersWaitForAUserWhoSeesTheirTopic(t *testing.T) {
 	queued, err := j.requeue()
 	j.want("with the permission", []any{queued, err}, "[1 <nil>]")
 }
+
+func TestAJobThatHasDiedBeforeItsTimestampIsQueuedAgain(t *testing.T) {
+	long.TestOrRace(t)
+	j := startWithLetter(t, time.Now().Add(50*time.Minute))
+	queued, err := j.requeue()
+	j.want("jobs", []any{queued, err}, "[1 <nil>]")
+}

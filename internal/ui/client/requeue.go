@@ -92,7 +92,11 @@ func (r *requeuing) prepare(ctx context.Context, group string) (Places, error) {
 
 // GroupConfig returns the value of a group's config.
 func (s *Cluster) GroupConfig(ctx context.Context, group, name string) (string, error) {
-	set, err := s.Configs(ctx, Owner{kmsg.ConfigResourceTypeGroupConfig, group, config.Groups}, []string{name}, false)
+	return s.configValue(ctx, Owner{kmsg.ConfigResourceTypeGroupConfig, group, config.Groups}, name)
+}
+
+func (s *Cluster) configValue(ctx context.Context, of Owner, name string) (string, error) {
+	set, err := s.Configs(ctx, of, []string{name}, false)
 	if err != nil || len(set) == 0 || set[0].Value == nil {
 		return "", err
 	}
@@ -263,12 +267,11 @@ func (r *requeuing) leaveOut(ctx context.Context, topic string) error {
 
 var errFirstRecord = errors.New("one record is enough")
 
-// original returns the job of a letter without a copy, or nil if it is deleted. A record that is much
-// younger than the letter belongs to a later topic of the same name.
+// original returns the job of a letter without a copy, or nil if it is deleted.
 func (r *requeuing) original(ctx context.Context, from letterOrigin, died time.Time) (job *kgo.Record, err error) {
 	at := Newest{Topic: from.topic, Partitions: []int32{from.partition}, Before: map[int32]int64{from.partition: from.offset}, Forward: true}
 	err = r.Scan(ctx, at, func(rec *kgo.Record) error {
-		if rec.Offset == from.offset && rec.Timestamp.Before(died.Add(time.Minute)) {
+		if rec.Offset == from.offset {
 			job = rec
 		}
 		return errFirstRecord
@@ -276,7 +279,28 @@ func (r *requeuing) original(ctx context.Context, from letterOrigin, died time.T
 	if errors.Is(err, errFirstRecord) {
 		err = nil
 	}
-	return job, err
+	if err != nil || job == nil {
+		return nil, err
+	}
+	if later, err := r.writtenAfter(ctx, job, died); later || err != nil {
+		return nil, err // It belongs to a later topic of the same name.
+	}
+	return job, nil
+}
+
+// writtenAfter reports whether a record was certainly written after a time. Its timestamp may lie as far
+// ahead as its topic allows, and the nodes' clocks may differ by a minute.
+func (r *requeuing) writtenAfter(ctx context.Context, rec *kgo.Record, at time.Time) (bool, error) {
+	ahead := rec.Timestamp.Sub(at.Add(time.Minute))
+	if ahead <= 0 {
+		return false, nil
+	}
+	value, err := r.configValue(ctx, Owner{kmsg.ConfigResourceTypeTopic, rec.Topic, config.Topics}, "message.timestamp.after.max.ms")
+	if err != nil {
+		return false, fmt.Errorf("reading the configs of %s: %w", rec.Topic, err)
+	}
+	allowed, err := strconv.ParseInt(value, 10, 64)
+	return ahead.Milliseconds() > allowed, err
 }
 
 // letterOrigin names the job of a dead letter.
