@@ -191,6 +191,15 @@ func (d *differ) diffGroups() {
 		if d.state.groups[name] == nil {
 			d.fail(g.at, "comparing the group %s needs describe-configs on it", name)
 		}
-		d.alter(limiting, groupOwner, g, d.state.groups[name], nil)
+		d.configureGroup(g, d.state.groups[name])
 	}
+}
+
+func (d *differ) configureGroup(g configured, have map[string]string) {
+	next := d.after(have, g.configs)
+	losses := map[string]string{}
+	if topics := keptLonger(have, next); len(topics) > 0 {
+		losses[config.ShareKeep] = "retention may then delete unfinished jobs of " + some(topics)
+	}
+	d.alter(limiting, groupOwner, g, have, losses)
 }

@@ -123,3 +123,11 @@ func (d *differ) lossesByDefaults() map[string]string {
 	}
 	return losses
 }
+
+// keptLonger returns the topics whose unfinished jobs one set of a group's configs keeps for longer
+// than another.
+func keptLonger(configs, than map[string]string) []string {
+	kept, _ := config.ParseKept(configs[config.ShareKeep]) // Parse or the cluster has validated both.
+	other, _ := config.ParseKept(than[config.ShareKeep])
+	return slices.DeleteFunc(kept.Topics(), func(topic string) bool { return kept[topic] <= other[topic] })
+}
