@@ -201,5 +201,22 @@ func (d *differ) configureGroup(g configured, have map[string]string) {
 	if topics := keptLonger(have, next); len(topics) > 0 {
 		losses[config.ShareKeep] = "retention may then delete unfinished jobs of " + some(topics)
 	}
+	if len(keptLonger(next, have)) > 0 {
+		// The same file may lower the retention that has kept these jobs so far.
+		var keep, kept map[string]string
+		keep, g.configs = split(g.configs, config.ShareKeep)
+		kept, have = split(have, config.ShareKeep)
+		d.alter(holding, groupOwner, configured{g.at, g.name, keep}, kept, losses)
+	}
 	d.alter(limiting, groupOwner, g, have, losses)
+}
+
+// split parts one config from the rest.
+func split(configs map[string]string, name string) (one, rest map[string]string) {
+	if value, ok := configs[name]; ok {
+		one = map[string]string{name: value}
+	}
+	rest = maps.Clone(configs)
+	delete(rest, name)
+	return one, rest
 }

@@ -24,3 +24,15 @@ func TestKeepingUnfinishedJobsForLessTimeNeedsTheFlag(t *testing.T) {
 		}
 	}
 }
+
+func TestUnfinishedJobsAreKeptBeforeTheRetentionShrinks(t *testing.T) {
+	s := sample()
+	s.groups["g"] = values{}
+	got := differences("topics: [{name: long, configs: {retention.ms: 1d}}]\n"+
+		"groups: [{name: g, configs: {share.keep.unfinished: 'long:30d', share.order: key}}]", s, false)
+	const want = "change group g share.keep.unfinished (default) -> long:30d; " +
+		"change topic long retention.ms 30d -> 1d allow-data-loss; change group g share.order (default) -> key"
+	if got != want {
+		t.Error(got)
+	}
+}

@@ -61,6 +61,7 @@ type phase int
 
 const (
 	granting   phase = iota // Users and ACLs exist before ACLs are enforced.
+	holding                 // Groups keep their unfinished jobs before any retention changes.
 	overriding              // Topics get their own configs before the defaults change.
 	defaults
 	inheriting // Topics are created, or return to the defaults, once those are final.
