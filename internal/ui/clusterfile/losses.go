@@ -121,6 +121,9 @@ func (d *differ) lossesByDefaults() map[string]string {
 			losses[synonym.Name] = "the new default may delete records of " + some(slices.Compact(slices.Clone(topics)))
 		}
 	}
+	if d.next.BrokerNumber(config.BackupKeep) < d.state.defaults.BrokerNumber(config.BackupKeep) {
+		losses[config.BackupKeep] = "the oldest backups may be deleted"
+	}
 	return losses
 }
 

@@ -36,3 +36,13 @@ func TestUnfinishedJobsAreKeptBeforeTheRetentionShrinks(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestKeepingFewerBackupsNeedsTheFlag(t *testing.T) {
+	for configs, risky := range map[string]bool{"": true, "backup.keep: 29": true, "backup.keep: 31": false} {
+		cluster := values{config.BackupKeep: "30"}
+		got := differences("cluster: {configs: {"+configs+"}}", &State{cluster: cluster, defaults: config.Layers{Cluster: cluster}}, true)
+		if !strings.HasPrefix(got, "change cluster") || strings.HasSuffix(got, string(LosesData)) != risky {
+			t.Errorf("%s: %s", configs, got)
+		}
+	}
+}
