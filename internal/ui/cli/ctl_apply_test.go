@@ -19,6 +19,19 @@ func applied(t *testing.T, file, flags string, wantCode int, want string) {
 	}
 }
 
+func savedSecret(t *testing.T, text string) string {
+	path := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func logInAs(t *testing.T, user, password string) {
+	t.Setenv(UserVariable, user)
+	t.Setenv(PasswordVariable, savedSecret(t, password))
+}
+
 func TestTheManualsFileIsAppliedAndExported(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/apply.md")
 	if err != nil {
@@ -26,22 +39,11 @@ func TestTheManualsFileIsAppliedAndExported(t *testing.T) {
 	}
 	_, file, _ := strings.Cut(string(page), "```yaml\n")
 	file, _, _ = strings.Cut(file, "```")
-	saved := func(text string) string {
-		path := filepath.Join(t.TempDir(), "secret")
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
-	as := func(user, password string) {
-		t.Setenv(UserVariable, user)
-		t.Setenv(PasswordVariable, saved(password))
-	}
 	single(t, func(cfg *config.Node) {
 		cfg.KafkaAddr = "sasl_plaintext://127.0.0.1:0"
-		cfg.BootstrapUserFile = saved("admin:sesame\nroot:other")
+		cfg.BootstrapUserFile = savedSecret(t, "admin:sesame\nroot:other")
 	})
-	as("admin", "sesame")
+	logInAs(t, "admin", "sesame")
 	t.Setenv("SHOP_PASSWORD", "first")
 
 	empty := must(t, "", "export")
@@ -63,12 +65,12 @@ func TestTheManualsFileIsAppliedAndExported(t *testing.T) {
 
 	// A user that may only read compares all but passwords.
 	must(t, "", "acl", "allow", "shop", "describe,describe-configs", "--cluster", "--topic", "*", "--group", "*")
-	as("shop", "second")
+	logInAs(t, "shop", "second")
 	applied(t, file, "--check", 0, "the password of shop is neither compared")
 	applied(t, "topics: [{name: more}]", "", 0, "+ topic more")
 	applied(t, "acls: [{principal: shop, allow: read, topic: more}]", "--execute", 1, "nothing was changed")
 
-	as("admin", "sesame")
+	logInAs(t, "admin", "sesame")
 	applied(t, "{topics: [], groups: [], users: [], acls: [], quotas: []}", "--execute --prune", 0, "- user shop")
 	left := must(t, "", "export")
 	if strings.Contains(left, "shop") || strings.Contains(left, "packers") || !strings.Contains(left, "name: orders") || !strings.Contains(left, "name: root") {
@@ -85,4 +87,27 @@ func TestApplyAddsPartitionsAndReplicasTogether(t *testing.T) {
 	const file = "topics: [{name: t, partitions: 3, replicas: 3}]"
 	applied(t, file, "--execute --allow-moving-keys", 0, "replicas 1 -> 3")
 	applied(t, file, "--check", 0, "matches")
+}
+
+// asDeployer starts a node with a topic, and logs in as the user ci, whose only ACL is on the cluster.
+func asDeployer(t *testing.T, edit ...func(*config.Node)) {
+	single(t, append(edit, func(cfg *config.Node) {
+		cfg.KafkaAddr = "sasl_plaintext://127.0.0.1:0"
+		cfg.BootstrapUserFile = savedSecret(t, "admin:sesame")
+		cfg.Kafka[config.AuthorizerMode] = config.AuthorizerEnforce
+	})...)
+	logInAs(t, "admin", "sesame")
+	t.Setenv("CI_PASSWORD", "first")
+	applied(t, "topics: [{name: t}]\nusers: [{name: ci, password: {env: CI_PASSWORD}}]\n"+
+		"acls: [{principal: ci, allow: all, cluster: true}]", "--execute", 0, "all changes")
+	logInAs(t, "ci", "first")
+}
+
+func TestApplyComparesNewDefaultsWithTheNodesSettings(t *testing.T) {
+	asDeployer(t, func(cfg *config.Node) {
+		cfg.Kafka["log.retention.ms"] = "-1"
+		cfg.Kafka[config.BackupKeep] = "30"
+	})
+	applied(t, "cluster: {configs: {log.retention.ms: 30d}}", "--execute", 1, "add --allow-data-loss")
+	applied(t, "cluster: {configs: {backup.keep: 10}}", "--execute", 1, "add --allow-data-loss")
 }

@@ -3,6 +3,7 @@ package clusterfile
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -54,6 +55,19 @@ func (c *Cluster) describe(ctx context.Context, kind kmsg.ConfigResourceType, na
 		}
 	}
 	return nil
+}
+
+// describeNodes calls found for each node that is up.
+func (c *Cluster) describeNodes(ctx context.Context, found func(string, described)) error {
+	brokers, err := c.Admin.ListBrokers(ctx)
+	if err != nil {
+		return err
+	}
+	var nodes []string
+	for _, id := range brokers.NodeIDs() {
+		nodes = append(nodes, fmt.Sprint(id))
+	}
+	return c.describe(ctx, kmsg.ConfigResourceTypeBroker, nodes, found)
 }
 
 // described has all configs of a resource, each with the values that it overrides.

@@ -140,6 +140,11 @@ func (c *Cluster) readCluster(ctx context.Context, _ *File, s *State) error {
 			s.hidden++
 		}
 	}
+	// The topics show only some of the nodes' settings, and the user may see no topic at all.
+	err = c.describeNodes(ctx, func(_ string, all described) { all.addDefaults(config.Layers{Static: s.defaults.Static}) })
+	if err != nil {
+		return err
+	}
 	return c.describe(ctx, kmsg.ConfigResourceTypeBroker, []string{""}, func(_ string, all described) {
 		s.cluster = all.from(kmsg.ConfigSourceDynamicDefaultBrokerConfig)
 		s.defaults.Cluster = s.cluster
@@ -172,16 +177,8 @@ func (c *Cluster) readUsers(ctx context.Context, _ *File, s *State) error {
 	for _, u := range users {
 		s.users[u.User] = client.PasswordUnknown
 	}
-	brokers, err := c.Admin.ListBrokers(ctx)
-	if err != nil {
-		return err
-	}
-	var nodes []string
-	for _, id := range brokers.NodeIDs() {
-		nodes = append(nodes, fmt.Sprint(id))
-	}
 	s.super = map[auth.Principal]bool{}
-	err = c.describe(ctx, kmsg.ConfigResourceTypeBroker, nodes, func(_ string, all described) { all.addSuperUsers(s.super) })
+	err = c.describeNodes(ctx, func(_ string, all described) { all.addSuperUsers(s.super) })
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		return nil // Such a user is no super user, so the cluster does not let it delete one.
 	}
