@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/ui/clusterfile"
 )
 
@@ -80,7 +82,7 @@ func (a *applying) allowed() (risks []clusterfile.Risk) {
 }
 
 func (a *applying) run(ctx context.Context, s *session, file *clusterfile.File) error {
-	cluster := &clusterfile.Cluster{Cluster: s.Cluster, User: s.user, PlanReplicas: s.planReplicas}
+	cluster := &clusterfile.Cluster{Cluster: s.Cluster, User: s.ownName(), PlanReplicas: s.planReplicas}
 	state, err := cluster.Read(ctx, file)
 	if err != nil {
 		return unchanged(err)
@@ -111,6 +113,19 @@ func (a *applying) run(ctx context.Context, s *session, file *clusterfile.File) 
 	}
 	fmt.Fprintln(s.errs, "all changes were made")
 	return nil
+}
+
+// ownName returns the user of this session. It can't know how --certificate-names shortens a name.
+func (s *session) ownName() string {
+	if s.user != "" {
+		return s.user
+	}
+	if secure := s.dialer.secure; secure != nil && len(secure.Certificates) > 0 {
+		if name, err := certs.Subject(secure.Certificates[0].Leaf.RawSubject); err == nil {
+			return name
+		}
+	}
+	return auth.Anonymous.Name()
 }
 
 func (s *session) showPlan(plan *clusterfile.Plan) error {

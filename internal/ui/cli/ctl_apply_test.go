@@ -111,3 +111,16 @@ func TestApplyComparesNewDefaultsWithTheNodesSettings(t *testing.T) {
 	applied(t, "cluster: {configs: {log.retention.ms: 30d}}", "--execute", 1, "add --allow-data-loss")
 	applied(t, "cluster: {configs: {backup.keep: 10}}", "--execute", 1, "add --allow-data-loss")
 }
+
+func TestApplyDoesNotLockItsOwnUserOut(t *testing.T) {
+	asDeployer(t)
+	const refusal = "stdin:1: User:ci would lose alter"
+	applied(t, "acls: []", "--execute --prune", 1, refusal)
+	applied(t, "acls: [{principal: '*', deny: all, cluster: true}]", "--execute", 1, refusal)
+	applied(t, "acls: [{principal: ci, allow: alter, cluster: true, host: 127.0.0.1}]", "--execute --prune", 0, "all changes")
+	applied(t, "acls: []", "--execute --prune", 1, refusal)
+
+	logInAs(t, "admin", "sesame")
+	applied(t, "acls: [{principal: admin, allow: all, cluster: true}]", "--execute --prune", 0, "all changes")
+	applied(t, "acls: []", "--execute --prune", 0, "all changes")
+}

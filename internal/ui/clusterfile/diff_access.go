@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -94,11 +95,34 @@ func (d *differ) diffACLs() {
 			surplus = append(surplus, a)
 		}
 	}
+	if self := auth.User(d.state.self); !d.state.super[self] && locksOut(self, d.state.acls, missing, surplus) {
+		d.fail(d.file.sections[aclsSection], "%s would lose alter on the cluster, and could not undo that: "+
+			"allow it in the file, or apply the file as another user", self)
+	}
 	// Denials come first and go last, so that no client has more rights in between. Deny sorts before Allow.
 	slices.SortStableFunc(missing, func(a, b auth.ACL) int { return cmp.Compare(a.Permission, b.Permission) })
 	slices.SortStableFunc(surplus, func(a, b auth.ACL) int { return cmp.Compare(b.Permission, a.Permission) })
 	d.changeACLs(granting, add, missing, (*Cluster).CreateACLs)
 	d.changeACLs(revoking, remove, surplus, (*Cluster).DeleteACLs)
+}
+
+// locksOut reports whether a change of the ACLs ends a principal's right to change them.
+func locksOut(who auth.Principal, have, added, removed []auth.ACL) bool {
+	before := new(auth.ACLs).With(have, nil)
+	return administers(who, before) && !administers(who, before.With(added, removed))
+}
+
+// administers reports whether ACLs allow a principal alter on the cluster from any address. A client
+// does not know the address that the cluster sees.
+func administers(who auth.Principal, acls *auth.ACLs) bool {
+	policy := auth.Policy{ACLs: acls}
+	for a := range acls.Unsorted(auth.Everything) {
+		host, _ := netip.ParseAddr(a.Host) // The wildcard gives an address that no ACL names.
+		if a.Resource.Type == auth.Cluster && policy.Granted(who, host, auth.Alter, auth.Cluster, auth.ClusterName) {
+			return true
+		}
+	}
+	return false
 }
 
 func (d *differ) changeACLs(when phase, action string, all []auth.ACL, send func(*Cluster, context.Context, []auth.ACL) error) {

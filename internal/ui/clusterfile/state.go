@@ -19,7 +19,7 @@ import (
 // Cluster is the cluster that a file is compared with. Its Timeout bounds each step, not their sum.
 type Cluster struct {
 	*client.Cluster
-	// User has logged in with a password, unless it is empty.
+	// User is the name by which the cluster knows this client, as far as the client can tell.
 	User string
 	// PlanReplicas returns the moves that give each partition of a topic so many replicas.
 	PlanReplicas func(ctx context.Context, topic string, replicas int) (kadm.AlterPartitionAssignmentsReq, error)
@@ -62,6 +62,7 @@ func (c *Cluster) Read(ctx context.Context, f *File) (*State, error) {
 		{"the cluster's configs", f.has(clusterSection), c.readCluster},
 		{"groups' configs", f.has(groupsSection), c.readGroups},
 		{"users", f.has(usersSection), c.readUsers},
+		{"super users", f.has(usersSection) || f.has(aclsSection), c.readSuperUsers},
 		{"ACLs", f.has(aclsSection), c.readACLs},
 		{"quotas", f.has(quotasSection), c.readQuotas},
 	} {
@@ -177,8 +178,12 @@ func (c *Cluster) readUsers(ctx context.Context, _ *File, s *State) error {
 	for _, u := range users {
 		s.users[u.User] = client.PasswordUnknown
 	}
+	return nil
+}
+
+func (c *Cluster) readSuperUsers(ctx context.Context, _ *File, s *State) error {
 	s.super = map[auth.Principal]bool{}
-	err = c.describeNodes(ctx, func(_ string, all described) { all.addSuperUsers(s.super) })
+	err := c.describeNodes(ctx, func(_ string, all described) { all.addSuperUsers(s.super) })
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		return nil // Such a user is no super user, so the cluster does not let it delete one.
 	}
