@@ -72,10 +72,10 @@ func handleDescribeUserSCRAMCredentials(b *Broker, ctx context.Context, rc *requ
 }
 
 // comparePassword answers a PasswordQuery. Such queries could serve to guess a password, so they are
-// answered only for clients that may replace it.
+// answered only for clients that may replace it, and the audit log has the wrong ones.
 func (b *Broker) comparePassword(ctx context.Context, rc *request.Context, req *kmsg.DescribeUserSCRAMCredentialsRequest, answer *kmsg.Tags) {
 	query, err := adminapi.Get[adminapi.PasswordQuery](&req.UnknownTags, adminapi.PasswordTag)
-	if err != nil || len(req.Users) != 1 {
+	if err != nil || len(req.Users) != 1 || rc.Who == nil {
 		return
 	}
 	name := req.Users[0].Name
@@ -88,6 +88,10 @@ func (b *Broker) comparePassword(ctx context.Context, rc *request.Context, req *
 		c := users.Credential(name, m)
 		matches := subtle.ConstantTimeCompare(c.StoredKey, query.StoredKeys[int8(m)]) == 1
 		all = append(all, adminapi.PasswordStatus{Mechanism: int8(m), Salt: c.Salt, Iterations: c.Iterations, Matches: matches})
+	}
+	if len(query.StoredKeys) > 0 && slices.ContainsFunc(all, func(s adminapi.PasswordStatus) bool { return !s.Matches }) {
+		attempt := auth.Attempt{Principal: auth.User(name), Host: rc.Who.Host, Resource: auth.Cluster.String(), Name: auth.ClusterName}
+		b.cfg.Audit.LoginRefused(attempt, string(rc.Who.Principal)+" has compared a password that differs, as chronik apply does")
 	}
 	adminapi.Put(answer, adminapi.PasswordTag, all)
 }

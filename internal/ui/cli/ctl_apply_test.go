@@ -124,3 +124,17 @@ func TestApplyDoesNotLockItsOwnUserOut(t *testing.T) {
 	applied(t, "acls: [{principal: admin, allow: all, cluster: true}]", "--execute --prune", 0, "all changes")
 	applied(t, "acls: []", "--execute --prune", 0, "all changes")
 }
+
+func TestTheAuditLogHasWrongPasswordsThatWereCompared(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "audit")
+	asDeployer(t, func(cfg *config.Node) { cfg.AuditLog = path })
+	for want, password := range []string{"first", "guess"} {
+		t.Setenv("CI_PASSWORD", password)
+		applied(t, "users: [{name: ci, password: {env: CI_PASSWORD}}]", "--check", want, "the file")
+		log, err := os.ReadFile(path)
+		if err != nil || strings.Count(string(log), "User:ci has compared a password") != want {
+			t.Errorf("after the password %s: %v\n%s", password, err, log)
+		}
+	}
+	applied(t, "users: [{name: admin, password: {env: CI_PASSWORD}}]", "--check", 0, "neither compared")
+}
