@@ -32,7 +32,7 @@ func (t *translation) sharedTLS() map[string]string {
 	if rules := t.take("ssl.principal.mapping.rules"); rules != "" {
 		t.node.Suggest("certificate-names", rules, t.origin("ssl.principal.mapping.rules"))
 	}
-	values := map[string]string{}
+	values := map[string]string{clientAuth: t.secret("KAFKA_TLS_CLIENT_AUTH")}
 	if t.bitnami {
 		values = t.bitnamiTLS()
 	}
