@@ -159,6 +159,9 @@ func (t *translation) judgeRest(all listeners) {
 		case misplaced(name, t.get(name), all):
 			unknown = append(unknown, t.origin(name))
 			t.take(name)
+		case strings.HasSuffix(name, "."+config.MaxReauthenticated) && t.get(name) != "0":
+			t.reject("%s can't be honoured for one listener: set %s for all", t.origin(name), t.variable(config.MaxReauthenticated))
+			t.take(name)
 		case config.IsRefusedSecurity(name, t.get(name)):
 			t.reject("%s can't be honoured, so the node would be less protected than it says: remove it, "+
 				"and use passwords, certificates or KAFKA_SASL_OAUTHBEARER_JWKS_ENDPOINT_URL (docs/compose.md)", t.origin(name))
