@@ -3,15 +3,7 @@ package node
 import (
 	"context"
 	"errors"
-	"maps"
-	"slices"
-
-	"github.com/chronik-go/chronik/internal/auth"
 )
-
-// declaredIterations marks the credentials that came from config.Node.Users. Being a part of the
-// credential, the mark is in every backup, and ends when an administrator sets another password.
-const declaredIterations = auth.MinIterations + 7
 
 // declareUsers makes the cluster's users follow those in Kafka's variables. Like createFirstUsers, it
 // goes on in the background if the cluster can't take them yet.
@@ -49,28 +41,4 @@ func (n *Node) changeDeclaredUsers(c *Core) error {
 		err = errors.Join(err, result.Err)
 	}
 	return err
-}
-
-// declaredChanges sets the passwords that differ, and deletes the users that are no longer declared.
-func declaredChanges(passwords map[string]string, users *auth.Users) (changes []auth.UserChange, err error) {
-	for _, name := range slices.Sorted(maps.Keys(passwords)) {
-		if users.Has(name) && auth.CheckPassword(name, passwords[name], users) == nil {
-			continue
-		}
-		for _, m := range []auth.Mechanism{auth.SCRAM256, auth.SCRAM512} {
-			credential, err := auth.NewCredential(m, passwords[name], declaredIterations)
-			if err != nil {
-				return nil, err
-			}
-			changes = append(changes, auth.UserChange{User: name, Mechanism: m, Credential: credential})
-		}
-	}
-	for _, name := range users.Names() {
-		for _, m := range users.Mechanisms(name) {
-			if passwords[name] == "" && users.Credential(name, m).Iterations == declaredIterations {
-				changes = append(changes, auth.UserChange{User: name, Mechanism: m})
-			}
-		}
-	}
-	return changes, nil
 }
