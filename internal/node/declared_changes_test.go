@@ -22,7 +22,7 @@ func TestDeclaredUsersFollowTheVariables(t *testing.T) {
 		{"other variables", passwords{"ann": "new"}, passwords{"hand": "h", "ann": "new"}},
 		{"the last user's removal", passwords{}, passwords{"hand": "h"}},
 	} {
-		changes, err := declaredChanges(start.declared, users)
+		changes, err := newDeclaration(start.declared, nil, users).changes(users)
 		users = users.With(nil, changes...)
 		if err != nil || users.Len() != len(start.want) {
 			t.Fatalf("after %s the users are %v: %v", start.what, users.Names(), err)
@@ -32,5 +32,27 @@ func TestDeclaredUsersFollowTheVariables(t *testing.T) {
 				t.Errorf("after %s, %s: %v", start.what, name, err)
 			}
 		}
+	}
+}
+
+func TestInitialUsersAreCreatedOnce(t *testing.T) {
+	var users *auth.Users
+	start := func(initial map[string]string) {
+		changes, err := newDeclaration(map[string]string{}, initial, users).changes(users)
+		if err != nil {
+			t.Fatal(err)
+		}
+		users = users.With(nil, changes...)
+	}
+	for _, initial := range []map[string]string{{"eve": "e"}, {"eve": "other"}, nil} {
+		start(initial)
+		if err := auth.CheckPassword("eve", "e", users); err != nil {
+			t.Errorf("after a start with %v: %v", initial, err)
+		}
+	}
+	users = users.With(nil, auth.UserChange{User: "eve", Mechanism: auth.SCRAM256}, auth.UserChange{User: "eve", Mechanism: auth.SCRAM512})
+	start(map[string]string{"eve": "e"})
+	if users.Has("eve") {
+		t.Error("the deleted user is back")
 	}
 }

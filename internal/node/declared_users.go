@@ -7,7 +7,7 @@ import (
 
 // declareUsers makes the cluster's users follow those in Kafka's variables. Like createFirstUsers, it
 // goes on in the background if the cluster can't take them yet.
-func (n *Node) declareUsers(c *Core) {
+func (n *Node) declareUsers(c *Core, d declaration) {
 	if !n.cfg.KafkaEnv {
 		return
 	}
@@ -15,7 +15,7 @@ func (n *Node) declareUsers(c *Core) {
 	n.wg.Go(func() {
 		defer done()
 		for warned := false; n.ctx.Err() == nil; pause(n.ctx, firstUsersPause) {
-			err := n.changeDeclaredUsers(c)
+			err := n.changeDeclaredUsers(c, d)
 			if err == nil {
 				return
 			}
@@ -28,8 +28,8 @@ func (n *Node) declareUsers(c *Core) {
 	<-wait.Done()
 }
 
-func (n *Node) changeDeclaredUsers(c *Core) error {
-	changes, err := declaredChanges(n.cfg.Users, c.metadata.Image().Users)
+func (n *Node) changeDeclaredUsers(c *Core, d declaration) error {
+	changes, err := d.changes(c.metadata.Image().Users)
 	if err != nil || len(changes) == 0 {
 		return err
 	}

@@ -77,10 +77,11 @@ func (n *Node) serve(c *Core) error {
 	if err := c.Register(n.ctx, at); err != nil {
 		return err
 	}
+	declared := newDeclaration(n.cfg.Users, n.initialUsers, c.metadata.Image().Users)
 	if err := n.createFirstUsers(c); err != nil {
 		return err
 	}
-	n.declareUsers(c)
+	n.declareUsers(c, declared)
 	if !first {
 		if err := listen(n.kafka.server.Start); err != nil {
 			return err

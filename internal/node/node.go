@@ -64,6 +64,8 @@ type Options struct {
 	Tune *Tuning
 	// CleanerMemory is as in CoreConfig.
 	CleanerMemory func(bytes int64)
+	// InitialUsers has passwords by name. With Config.KafkaEnv, a cluster that never had users gets these.
+	InitialUsers map[string]string
 }
 
 // Node is a node from Open to Close.
@@ -82,6 +84,7 @@ type Node struct {
 
 	lock          io.Closer // of the data directory
 	cleanerMemory func(int64)
+	initialUsers  map[string]string
 
 	id        *bootstrap.Identity
 	marks     atomic.Pointer[bootstrap.Marks] // set once the node belongs to a cluster
@@ -129,6 +132,7 @@ func Open(o Options) (*Node, error) {
 		status: status{ready: make(chan struct{}), failed: make(chan struct{})}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.pageFacts.of = n
+	n.initialUsers = o.InitialUsers
 	if o.Console != nil && o.Config.ConsoleFor() != config.ConsoleOff {
 		n.console = o.Console(n)
 	}

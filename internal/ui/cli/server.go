@@ -71,7 +71,7 @@ func Server(args []string, stdout, stderr io.Writer) int {
 	for _, line := range notes {
 		log.Info(line)
 	}
-	return serve(cfg, log, stdout, stderr)
+	return serve(cfg, f.container.InitialUsers, log, stdout, stderr)
 }
 
 // settingsCode returns the exit code for wrong settings: 2, and 78 (EX_CONFIG in sysexits.h) for a
@@ -94,13 +94,14 @@ func newLogger(w io.Writer, cfg *config.Node) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, opts))
 }
 
-func serve(cfg *config.Node, log *slog.Logger, stdout, stderr io.Writer) int {
+func serve(cfg *config.Node, initialUsers map[string]string, log *slog.Logger, stdout, stderr io.Writer) int {
 	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	garbage := &collector{cfg: cfg}
 	garbage.adjust()
 	following := garbage.follow(ctx)
 	defer func() { cancel(); following() }()
-	n, err := node.Open(node.Options{Config: cfg, Logger: log, CleanerMemory: garbage.hold, Console: func(n *node.Node) node.Console { return console.New(n) }})
+	n, err := node.Open(node.Options{Config: cfg, Logger: log, CleanerMemory: garbage.hold, InitialUsers: initialUsers,
+		Console: func(n *node.Node) node.Console { return console.New(n) }})
 	if err != nil {
 		fmt.Fprintf(stderr, "chronik-server: %v\n", err)
 		return 1

@@ -24,6 +24,8 @@ type Container struct {
 	Hostname string
 	// Root stands for / in the paths that Kafka's images fix. It is empty except in tests.
 	Root string
+	// InitialUsers is set by Configure. It has the passwords of kafka-storage format --add-scram.
+	InitialUsers map[string]string
 
 	temp string // It holds converted certificates.
 }

@@ -41,7 +41,7 @@ func load(t *testing.T, variables string, more files) (n *config.Node, report st
 	if err != nil {
 		t.Fatal(err)
 	}
-	report = fmt.Sprintf("%v %v raft=%q users=%v", n.Given(), warnings, n.RaftAddr, n.Users)
+	report = fmt.Sprintf("%v %v raft=%q users=%v initial=%v", n.Given(), warnings, n.RaftAddr, n.Users, c.InitialUsers)
 	return n, strings.ReplaceAll(report, root, ""), n.Validate()
 }
 
@@ -80,7 +80,7 @@ func TestVariablesBecomeSettings(t *testing.T) {
 		{sasl + ann + three + "KAFKA_NODE_ID=1|CHRONIK_PEER_TLS=off", `raft="0.0.0.0:9093"`, nil},
 		{sasl + ownJAAS + plain + `username="x" password="y" user_my-app="a;\"//b";|KAFKA_LISTENER_NAME_SASL__PLAINTEXT_SASL_ENABLED_MECHANISMS=PLAIN`,
 			`map[my-app:a;"//b]|sasl.enabled.mechanisms=PLAIN]`, nil},
-		{sasl + "KAFKA_OPTS=-Xmx1g -Djava.security.auth.login.config=ROOT/jaas", "map[bob:b eve:e]", files{
+		{sasl + "KAFKA_OPTS=-Xmx1g -Djava.security.auth.login.config=ROOT/jaas", "users=map[bob:b]|initial=map[eve:e]", files{
 			"jaas":    "Client { Other required user_zoo=z; };\r\nKafkaServer {\n" + plain + "\n// user_old=\"o\"\n/* user_a=a */ user_bob=b;\n};",
 			scramFile: "SCRAM-SHA-256=[name=eve,password=e]\n"}},
 		{"CHRONIK_CONFIG=ROOT/server.properties|KAFKA_NODE_ID=5|" + ann, "--node-id=5|sasl_plaintext://0.0.0.0:7",

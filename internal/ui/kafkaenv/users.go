@@ -48,24 +48,27 @@ func (t *translation) admitUsers(all listeners) {
 	if mechanisms != "" {
 		t.node.Kafka[config.SASLMechanisms] = mechanisms
 	}
-	t.declare(users, t.bitnamiUsers(), t.scramUsers())
+	t.node.Users = t.checkedUsers(users, t.bitnamiUsers())
+	t.InitialUsers = t.checkedUsers(t.scramUsers())
 	otherWayIn := all.any(func(p config.Protocol) bool { return !p.SASL() })
-	if len(t.node.Users) == 0 && t.node.BootstrapUserFile == "" && t.get(config.OAuthKeys) == "" && (!otherWayIn || t.bitnami) {
+	if len(t.node.Users)+len(t.InitialUsers) == 0 && t.node.BootstrapUserFile == "" && t.get(config.OAuthKeys) == "" && (!otherWayIn || t.bitnami) {
 		t.reject("the listener %s asks for logins, but there is no user: set KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS, "+
 			"or CHRONIK_BOOTSTRAP_USER_FILE", first)
 	}
 }
 
-func (t *translation) declare(sources ...map[string]string) {
-	t.node.Users = map[string]string{}
+// checkedUsers merges passwords by name, and refuses those that are not valid.
+func (t *translation) checkedUsers(sources ...map[string]string) map[string]string {
+	all := map[string]string{}
 	for _, users := range sources {
-		maps.Copy(t.node.Users, users)
+		maps.Copy(all, users)
 	}
-	for _, name := range slices.Sorted(maps.Keys(t.node.Users)) {
-		if password := t.node.Users[name]; auth.CheckUserName(name) != nil || password == "" || strings.Contains(password, "${") {
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if password := all[name]; auth.CheckUserName(name) != nil || password == "" || strings.Contains(password, "${") {
 			t.reject("the user %q needs a valid name, and the password itself: ${…} is not replaced", name)
 		}
 	}
+	return all
 }
 
 // mechanisms returns those of a listener, in order.
