@@ -138,3 +138,14 @@ func TestTheAuditLogHasWrongPasswordsThatWereCompared(t *testing.T) {
 	}
 	applied(t, "users: [{name: admin, password: {env: CI_PASSWORD}}]", "--check", 0, "neither compared")
 }
+
+func TestApplyPrunesTheACLsThatItTurnsOnAgain(t *testing.T) {
+	asDeployer(t)
+	logInAs(t, "admin", "sesame")
+	for _, acls := range []string{"[{principal: ann, allow: read, topic: t}]", "[]"} {
+		applied(t, "cluster: {configs: {authorizer.mode: off}}", "--execute", 0, "all changes")
+		file := "cluster: {configs: {authorizer.mode: enforce}}\nacls: " + acls
+		applied(t, file, "--execute --prune", 0, "- acl")
+		applied(t, file, "--check --prune", 0, "matches")
+	}
+}

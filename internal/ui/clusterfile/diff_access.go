@@ -104,6 +104,39 @@ func (d *differ) diffACLs() {
 	slices.SortStableFunc(surplus, func(a, b auth.ACL) int { return cmp.Compare(b.Permission, a.Permission) })
 	d.changeACLs(granting, add, missing, (*Cluster).CreateACLs)
 	d.changeACLs(revoking, remove, surplus, (*Cluster).DeleteACLs)
+	if d.state.aclsOff && d.file.turnsACLsOn() {
+		d.pruneDormantACLs(wanted)
+	}
+}
+
+// pruneDormantACLs deals with the ACLs that a cluster has kept while they were off. It lists them only
+// once they are on again.
+func (d *differ) pruneDormantACLs(wanted map[auth.ACL]bool) {
+	if !d.prune {
+		if d.state.defaults.Cluster[config.AuthorizerMode] == config.AuthorizerOff {
+			d.note("ACLs from before they were turned off can't be listed now, and will count again: run the command once more to see them")
+		}
+		return
+	}
+	changes := []Change{{Action: remove, Kind: "acl", Detail: "any that the cluster has kept while ACLs were off, and the file lacks"}}
+	d.administer(revoking, d.file.sections[aclsSection], changes, func(ctx context.Context, c *Cluster) error {
+		stored, err := c.StoredACLs(ctx, "")
+		if err != nil {
+			return err
+		}
+		surplus := slices.DeleteFunc(stored, func(a auth.ACL) bool { return wanted[a] })
+		for acls := range slices.Chunk(surplus, perRequest) {
+			if err := c.DeleteACLs(ctx, acls); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (f *File) turnsACLsOn() bool {
+	mode := f.cluster.configs[config.AuthorizerMode]
+	return mode != "" && mode != config.AuthorizerOff
 }
 
 // locksOut reports whether a change of the ACLs ends a principal's right to change them.
@@ -138,12 +171,9 @@ func (d *differ) changeACLs(when phase, action string, all []auth.ACL, send func
 // tryACLs puts ACLs on trial if the file turns them on. A cluster takes none while they are off,
 // and to enforce them before they exist would lock out every client.
 func (d *differ) tryACLs() {
-	if mode := d.file.cluster.configs[config.AuthorizerMode]; mode == "" || mode == config.AuthorizerOff {
+	if !d.file.turnsACLsOn() {
 		d.fail(d.file.acls[0].at, "ACLs are off: set %s to trial or enforce in the configs of the section cluster", config.AuthorizerMode)
 		return
-	}
-	if d.state.cluster[config.AuthorizerMode] == config.AuthorizerOff {
-		d.note("ACLs from before they were turned off can't be listed now, and will count again: run the command once more to see them")
 	}
 	trial := map[string]string{config.AuthorizerMode: config.AuthorizerTrial}
 	d.alter(granting, clusterOwner, configured{at: d.file.cluster.at, configs: trial}, nil, nil)

@@ -30,6 +30,9 @@ func (c *Cluster) Export(ctx context.Context, w io.Writer, asJSON bool) error {
 	if s.hidden > 0 {
 		c.Note(fmt.Sprintf("%d topics are left out, because you may not describe them or their configs", s.hidden))
 	}
+	if s.cluster[config.AuthorizerMode] == config.AuthorizerOff {
+		c.Note("ACLs are left out, because the cluster does not list them while they are off")
+	}
 	return s.write(w, asJSON)
 }
 
