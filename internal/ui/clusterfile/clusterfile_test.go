@@ -77,6 +77,7 @@ func TestMistakesAreNamedWithTheirLines(t *testing.T) {
 		"acls:\n- {principal: a, topic: t}":  "f:2: an ACL needs",
 		"quotas:\n- {ip: 10.0.0.1, user: a}": "f:2: a quota is for",
 
+		"topics:\n  - name: a\n  - name: b\n   replicas: 3\n\n": "f:4: invalid YAML",
 		"topics:\n- name: a\n  partitions: 0":                   `f:3: "0" is not a number`,
 		"topics:\n- {name: plain, partitions: 1}":               "f:2: the topic plain can't lose partitions",
 		"topics:\n- name: a\n  configs:\n    retention.sm: 1":   "f:4: Unknown topic config",

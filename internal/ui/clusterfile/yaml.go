@@ -8,6 +8,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 
@@ -58,19 +59,42 @@ func (r *reader) failSyntax(line int, err error) {
 	r.fail(&yaml.Node{Line: line}, "invalid YAML here or just below: %s", strings.TrimPrefix(text, "yaml: "))
 }
 
+// misaligned matches the errors in which the library names the start of a block, and not the wrong line.
+var misaligned = regexp.MustCompile(`did not find expected (key|'-' indicator)`)
+
 // documents returns the top of each document in a file.
-func (r *reader) documents(raw []byte) (tops []*yaml.Node) {
+func (r *reader) documents(raw []byte) []*yaml.Node {
+	tops, err := decode(raw)
+	switch {
+	case err == nil:
+	case misaligned.MatchString(err.Error()):
+		r.fail(&yaml.Node{Line: firstLineWith(err, raw)}, "invalid YAML: check this line's indentation and quotes")
+	default:
+		r.failSyntax(1, err)
+	}
+	return tops
+}
+
+func decode(raw []byte) (tops []*yaml.Node, err error) {
 	decoder := yaml.NewDecoder(config.Unmark(bytes.NewReader(raw)))
 	for {
 		var document yaml.Node
-		if err := decoder.Decode(&document); err != nil {
-			if !errors.Is(err, io.EOF) {
-				r.failSyntax(1, err)
-			}
-			return tops
+		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
+			return tops, nil
+		} else if err != nil {
+			return tops, err
 		}
 		tops = append(tops, document.Content...)
 	}
+}
+
+// firstLineWith returns how many of a file's lines it takes to get the whole file's error.
+func firstLineWith(whole error, raw []byte) int {
+	lines := slices.Collect(bytes.Lines(raw))
+	return sort.Search(len(lines), func(count int) bool {
+		_, err := decode(bytes.Join(lines[:count], nil))
+		return err != nil && err.Error() == whole.Error()
+	})
 }
 
 func resolved(n *yaml.Node) *yaml.Node {
