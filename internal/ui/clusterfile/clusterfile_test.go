@@ -173,3 +173,19 @@ func TestAnExportHasNoDifferences(t *testing.T) {
 		}
 	}
 }
+
+func TestLinesWithoutTheirLikelyEffectGetANote(t *testing.T) {
+	for text, want := range (values{
+		"acls: [{principal: '*', deny: read, topic: ['*', a-*]}]": "[]",
+		"acls: [{principal: u, deny: read, topic: '*-pii'}]":      "matches no topic",
+		"acls: [{principal: u, deny: read, topic: 'a, b'}]":       "matches no topic",
+		"acls: [{principal: u*, deny: read, topic: a}]":           "exactly this name",
+		"acls: [{principal: 'User: u', deny: read, topic: a}]":    "exactly this name",
+		"users: [{name: 'User:v'}]":                               "without User:",
+		"acls:":                                                   "write acls: []",
+	}) {
+		if f, err := parse(text); err != nil || !strings.Contains(fmt.Sprint(f.notes), want) {
+			t.Errorf("%s: %q, %v", text, f.notes, err)
+		}
+	}
+}

@@ -66,6 +66,9 @@ func (p *parser) document(n *yaml.Node) {
 	for _, section := range sections {
 		value := fields[section]
 		if absent(value) {
+			if value != nil && section != clusterSection {
+				p.note(value, fmt.Sprintf("%s has no value, and is not compared: write %[1]s: [] for none", section))
+			}
 			continue
 		}
 		p.file.sections[section] = p.at(value)

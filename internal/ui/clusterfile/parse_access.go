@@ -21,6 +21,9 @@ func (p *parser) user(n *yaml.Node) {
 	if err := auth.CheckUserName(name); err != nil && name != "" {
 		p.fail(n, "%w", err)
 	}
+	if strings.HasPrefix(name, "User:") {
+		p.note(n, "a user's name is written without User: here")
+	}
 	p.file.users = append(p.file.users, user{p.at(n), name, p.password(fields["password"])})
 }
 
@@ -86,6 +89,9 @@ func (p *parser) acl(n *yaml.Node) {
 
 func (p *parser) principal(n *yaml.Node) auth.Principal {
 	text := p.text(n)
+	if name := strings.TrimPrefix(text, "User:"); name != auth.Wildcard && name != strings.Trim(name, "* ") {
+		p.note(n, fmt.Sprintf("%q matches only a user of exactly this name, with its stars and spaces", name))
+	}
 	if !strings.Contains(text, ":") {
 		return auth.User(text)
 	}
@@ -129,6 +135,9 @@ func (p *parser) resources(fields map[string]*yaml.Node) (all []auth.Resource) {
 				p.note(fields["prefix"], "with prefix: true, the * in "+name+" matches only a star")
 			case starred && prefix != "" && fields["prefix"] == nil:
 				resource = auth.Resource{Type: kind, Name: prefix, Pattern: auth.Prefixed}
+			}
+			if kind == auth.Topic && !topicName.MatchString(strings.TrimSuffix(name, "*")) {
+				p.note(fields["topic"], fmt.Sprintf("%q matches no topic: a * counts only at the end, and a list needs brackets", name))
 			}
 			all = append(all, resource)
 		}
