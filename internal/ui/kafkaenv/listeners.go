@@ -78,6 +78,9 @@ func (t *translation) readListeners() (all listeners) {
 	all.controller = listener{name: controllers[0], protocol: protocols[controllers[0]]}
 	bound := t.endpoints("listeners")
 	advertised := t.endpoints("advertised.listeners")
+	if len(bound)+len(advertised) == 0 {
+		t.refuseOpenDefault(protocols, controllers)
+	}
 	if len(bound) == 0 {
 		bound, advertised = t.defaultListeners(advertised)
 	}
@@ -108,6 +111,16 @@ func (t *translation) readListeners() (all listeners) {
 	return all
 }
 
+// refuseOpenDefault is for variables without listeners. Earlier images of Bitnami's then had protected
+// ones, named CLIENT and INTERNAL.
+func (t *translation) refuseOpenDefault(protocols map[string]config.Protocol, controllers []string) {
+	for _, name := range slices.Sorted(maps.Keys(protocols)) {
+		if p := protocols[name]; p != config.Plaintext && string(p) != name && !slices.Contains(controllers, name) {
+			t.reject("the listener %s asks for %s, but has no address: set %s", name, p, t.variable("listeners"))
+		}
+	}
+}
+
 // defaultListeners follows Kafka's images, which listen on the advertised ports, or else on 9092.
 func (t *translation) defaultListeners(given []listener) (bound, advertised []listener) {
 	if len(given) == 0 && t.inImage() && !t.node.IsGiven("kafka-addr") {
@@ -125,6 +138,10 @@ func (t *translation) defaultListeners(given []listener) (bound, advertised []li
 
 // serve sets --kafka-addr.
 func (t *translation) serve(all listeners) {
+	closed := slices.Contains([]string{"no", "false", "0"}, strings.ToLower(t.env["ALLOW_PLAINTEXT_LISTENER"]))
+	if closed && !all.any(config.Protocol.SASL) && !all.any(config.Protocol.TLS) {
+		t.reject("no listener is protected, which ALLOW_PLAINTEXT_LISTENER forbids: name one with SASL or SSL in %s", t.variable("listeners"))
+	}
 	shared := t.sharedTLS()
 	t.takeOwn(all.controller, "ssl.") // Nodes show each other the certificates in --certs-dir.
 	var addrs []string

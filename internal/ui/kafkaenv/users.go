@@ -43,6 +43,9 @@ func (t *translation) admitUsers(all listeners) {
 		}
 	}
 	if first == "" {
+		if t.secret("KAFKA_CLIENT_USERS") != "" {
+			t.warnings = append(t.warnings, "KAFKA_CLIENT_USERS has no effect, because no listener in "+t.variable("listeners")+" asks for a login")
+		}
 		return
 	}
 	if mechanisms != "" {
