@@ -90,7 +90,7 @@ func without(args []string, unknown *pflag.NotExistError) (rest []string, found 
 // load completes the configuration from the environment and the file, and validates it. The notes
 // are for the log.
 func (f serverFlags) load(log *slog.Logger) (warnings, notes []string, err error) {
-	warnings, err = config.LoadWith(f.cfg, f.fs, os.Environ(), os.ReadFile, func() []string { return f.container.Configure(f.cfg) })
+	warnings, err = config.LoadWith(f.cfg, f.fs, f.container.Variables(), os.ReadFile, func() []string { return f.container.Configure(f.cfg) })
 	if err != nil {
 		return warnings, nil, f.cfg.Unread(err)
 	}

@@ -33,6 +33,27 @@ type Container struct {
 // Close removes the certificates that Configure has written. Call it when the node has stopped.
 func (c *Container) Close() error { return os.RemoveAll(c.temp) }
 
+// configDirs are the places at which Compose files mount a server.properties. The first one found counts.
+var configDirs = []string{
+	"/mnt/shared/config", "/bitnami/kafka/config", "/opt/bitnami/kafka/config", "/opt/bitnami/kafka/config/kraft",
+	"/etc/kafka/docker", "/opt/kafka/config", "/etc/kafka",
+}
+
+// Variables returns Environ for config.LoadWith. In the image, a mounted server.properties is the
+// default of CHRONIK_CONFIG.
+func (c *Container) Variables() []string {
+	if !c.inImage() {
+		return c.Environ
+	}
+	for _, dir := range configDirs {
+		if path := c.existing(dir + "/server.properties"); path != "" {
+			given := slices.DeleteFunc(slices.Clone(c.Environ), func(entry string) bool { return entry == "CHRONIK_CONFIG=" })
+			return append([]string{"CHRONIK_CONFIG=" + path}, given...) // A later entry overrides it.
+		}
+	}
+	return c.Environ
+}
+
 // Configure completes a node's settings, as config.LoadWith asks. Chronik's own settings go first.
 // The node's Validate reports the problems. Neither they nor the warnings show a secret.
 func (c *Container) Configure(n *config.Node) (warnings []string) {
@@ -82,17 +103,17 @@ func (t *translation) variable(name string) string {
 }
 
 // existing returns the first of some paths of an image that exists, or "".
-func (t *translation) existing(paths ...string) string {
+func (c *Container) existing(paths ...string) string {
 	for _, path := range paths {
-		if _, err := os.Stat(filepath.Join(t.Root, path)); err == nil {
-			return filepath.Join(t.Root, path)
+		if _, err := os.Stat(filepath.Join(c.Root, path)); err == nil {
+			return filepath.Join(c.Root, path)
 		}
 	}
 	return ""
 }
 
 // inImage reports whether this is the image chronik:VERSION-kafka, whose defaults are those of Kafka's.
-func (t *translation) inImage() bool { return t.existing("/etc/chronik/launch") != "" }
+func (c *Container) inImage() bool { return c.existing("/etc/chronik/launch") != "" }
 
 // readSecret returns the text of a file without its last line break.
 func (t *translation) readSecret(path, origin string) string {

@@ -37,7 +37,7 @@ func load(t *testing.T, variables string, more files) (n *config.Node, report st
 	n = config.Default()
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	config.Flags(flags, n)
-	warnings, err := config.LoadWith(n, flags, c.Environ, os.ReadFile, func() []string { return c.Configure(n) })
+	warnings, err := config.LoadWith(n, flags, c.Variables(), os.ReadFile, func() []string { return c.Configure(n) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,6 +84,8 @@ func TestVariablesBecomeSettings(t *testing.T) {
 		{sasl + "KAFKA_OPTS=-Xmx1g -Djava.security.auth.login.config=ROOT/jaas", "users=map[bob:b]|initial=map[eve:e]", files{
 			"jaas":    "Client { Other required user_zoo=z; };\r\nKafkaServer {\n" + plain + "\n// user_old=\"o\"\n/* user_a=a */ user_bob=b;\n};",
 			scramFile: "SCRAM-SHA-256=[name=eve,password=e]\n"}},
+		{ann, "sasl_plaintext://0.0.0.0:7", files{"etc/kafka/docker/server.properties": "listeners=SASL_PLAINTEXT://:7"}},
+		{"", "--node-id=4", files{"mnt/shared/config/server.properties": "node.id=4", "etc/kafka/server.properties": "node.id=5"}},
 		{"CHRONIK_CONFIG=ROOT/server.properties|KAFKA_NODE_ID=5|" + ann, "--node-id=5|sasl_plaintext://0.0.0.0:7",
 			files{"server.properties": "node.id=4\nlisteners=SASL_PLAINTEXT://:7"}},
 	} {
