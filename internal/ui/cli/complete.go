@@ -55,7 +55,8 @@ func completion(names func(context.Context, *kadm.Client) ([]string, error), man
 			return nil, none
 		}
 		o.user, o.secret = flag("user"), flag("password-file")
-		opts, err := o.login()
+		mechanisms, err := o.mechanisms()
+		opts := []kgo.Opt{kgo.SASL(mechanisms...)}
 		if err != nil || !many && len(args) > 0 {
 			return nil, none
 		}

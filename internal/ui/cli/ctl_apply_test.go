@@ -149,3 +149,14 @@ func TestApplyPrunesTheACLsThatItTurnsOnAgain(t *testing.T) {
 		applied(t, file, "--check --prune", 0, "matches")
 	}
 }
+
+func TestCommandsLogInByTheMechanismThatIsLeft(t *testing.T) {
+	asDeployer(t)
+	only := func(mechanism string) string {
+		return "cluster: {configs: {sasl.enabled.mechanisms: " + mechanism + "}}"
+	}
+	applied(t, only("SCRAM-SHA-256"), "--execute", 0, "all changes")
+	applied(t, only("PLAIN"), "--execute", 0, "all changes")
+	applied(t, only("PLAIN"), "--check", 1, "--allow-plain sends")
+	applied(t, only("PLAIN"), "--check --allow-plain", 0, "matches")
+}

@@ -84,6 +84,9 @@ func passes(err error) bool {
 // explain returns the cause and the remedy after an attempt to reach the cluster has failed for
 // good.
 func (o *options) explain(err error, d *dialer) error {
+	if errors.Is(err, kerr.UnsupportedSaslMechanism) {
+		return err // logIn tries the next one.
+	}
 	if errors.Is(err, kerr.SaslAuthenticationFailed) {
 		return fmt.Errorf("%s refuses the user %q: is there such a user, and is the password in %s the right one?", o.brokers, o.user, o.secret)
 	}

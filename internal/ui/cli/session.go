@@ -20,6 +20,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl"
+	saslplain "github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/chronik-go/chronik/internal/auth/certs"
@@ -61,6 +63,7 @@ type options struct {
 	secret   string // the file with its password
 	profile  string
 	password string // from the profile; secret goes first
+	plain    bool   // PLAIN is allowed without TLS
 	output   string
 	timeout  time.Duration
 }
@@ -76,6 +79,7 @@ func connected(cmd *cobra.Command, o *options) *cobra.Command {
 	f.StringVar(&o.certs, "certs-dir", os.Getenv(certsVariable), "connect with TLS: the directory of ca.crt, and of client.crt and client.key (chronik cert client makes it); "+certsVariable+" sets the default")
 	f.StringVar(&o.user, "user", os.Getenv(UserVariable), "log in as this user; "+UserVariable+" sets the default")
 	f.StringVar(&o.secret, "password-file", os.Getenv(PasswordVariable), "a file whose first line is the user's password; "+PasswordVariable+" sets the default")
+	f.BoolVar(&o.plain, "allow-plain", false, "send the password unencrypted if the listener has neither SCRAM nor TLS")
 	f.StringVar(&o.profile, "profile", "", "take the cluster and the login from this profile (see chronik profile); "+profileVariable+" sets the default")
 	_ = cmd.RegisterFlagCompletionFunc("profile", profileNames)
 	f.StringVarP(&o.output, "output", "o", "table", "output format: table or json")
@@ -152,12 +156,7 @@ func (o *options) open(cmd *cobra.Command, endless bool, opts ...kgo.Opt) (*sess
 	}
 	opts = append([]kgo.Opt{kgo.Dialer(dialled.dial), kgo.SeedBrokers(seeds...), kgo.ClientID(adminapi.CommandLineClient),
 		kgo.RetryTimeout(o.timeout), kgo.MetadataMinAge(100 * time.Millisecond)}, opts...)
-	login, err := o.login()
-	if err != nil {
-		cancel()
-		return nil, nil, nil, err
-	}
-	cl, err := o.connect(ctx, dialled, cmd.ErrOrStderr(), append(opts, login...))
+	cl, err := o.logIn(ctx, dialled, cmd.ErrOrStderr(), opts)
 	if err != nil {
 		cancel()
 		return nil, nil, nil, err
@@ -198,13 +197,38 @@ func (o *options) readLogin() (password string, err error) {
 	return readPassword(o.secret, nil)
 }
 
-// login returns the option to log in, none without --user.
-func (o *options) login() ([]kgo.Opt, error) {
+// mechanisms returns the ways to log in, the best first, and none without --user. PLAIN without TLS
+// needs a flag, because anyone on the network could ask for it and read the password.
+func (o *options) mechanisms() ([]sasl.Mechanism, error) {
 	password, err := o.readLogin()
 	if err != nil || o.user == "" {
 		return nil, err
 	}
-	return []kgo.Opt{kgo.SASL(scram.Auth{User: o.user, Pass: password}.AsSha512Mechanism(), scram.Auth{User: o.user, Pass: password}.AsSha256Mechanism())}, nil
+	login := scram.Auth{User: o.user, Pass: password}
+	all := []sasl.Mechanism{login.AsSha512Mechanism(), login.AsSha256Mechanism()}
+	if o.certs != "" || o.plain {
+		all = append(all, saslplain.Auth{User: o.user, Pass: password}.AsMechanism())
+	}
+	return all, nil
+}
+
+// logIn is connect with the login of --user, if any. Each mechanism gets a client of its own, because
+// a broker closes the connection after one that it lacks.
+func (o *options) logIn(ctx context.Context, d *dialer, errs io.Writer, opts []kgo.Opt) (*kgo.Client, error) {
+	mechanisms, err := o.mechanisms()
+	if err != nil {
+		return nil, err
+	}
+	if len(mechanisms) == 0 {
+		return o.connect(ctx, d, errs, opts)
+	}
+	for _, m := range mechanisms {
+		if cl, err := o.connect(ctx, d, errs, append(opts, kgo.SASL(m))); !errors.Is(err, kerr.UnsupportedSaslMechanism) {
+			return cl, err
+		}
+	}
+	return nil, fmt.Errorf("%s offers no SCRAM: add SCRAM-SHA-512 to its %s. If it offers PLAIN without TLS, "+
+		"--allow-plain sends the password unencrypted", o.brokers, config.SASLMechanisms)
 }
 
 // run opens a session for a command's work and closes it afterwards.
