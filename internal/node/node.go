@@ -168,19 +168,23 @@ func (n *Node) warnOfIgnoredConfigs() {
 	}
 }
 
+func unwritable(dir string, err error) error {
+	return fmt.Errorf("data directory %s: %w (let the server's user %d write there, or name a writable directory with --data-dir)", dir, err, os.Getuid())
+}
+
 func (n *Node) openDir() (err error) {
 	dir := n.cfg.DataDir
 	if err := n.foreignDir(dir); err != nil {
 		return err
 	}
 	if err := vfs.MkdirAllSync(n.fs, dir); err != nil {
-		return fmt.Errorf("data directory %s: %w (name a writable directory with --data-dir)", dir, err)
+		return unwritable(dir, err)
 	}
 	if n.lock, err = n.fs.Lock(filepath.Join(dir, lockName)); err != nil {
 		if errors.Is(err, vfs.ErrLocked) {
 			return fmt.Errorf("data directory %s is in use by another server: stop that server, or use another --data-dir", dir)
 		}
-		return fmt.Errorf("data directory %s: %w (name a writable directory with --data-dir)", dir, err)
+		return unwritable(dir, err)
 	}
 	if n.id, err = bootstrap.Open(n.identityOptions()); err != nil {
 		return err

@@ -143,7 +143,7 @@ func (in *invocation) connect(ctx context.Context, brokers int) (kadm.Metadata, 
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
-			return cluster, fmt.Errorf("timed out waiting for %s: %w", in.servers, err)
+			return cluster, fmt.Errorf("timed out waiting for %s: %w (a listener with TLS or logins needs --command-config)", in.servers, err)
 		}
 	}
 }
