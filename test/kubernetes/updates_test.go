@@ -88,3 +88,17 @@ func TestUpgradeFromTheEarlierChart(t *testing.T) {
 	r.ready()
 	r.works()
 }
+
+// No machine takes these pods, so they cost nothing, and a test can write their status.
+const unscheduled = "--set nodeSelector.machine=none "
+
+// An earlier value comes back from a file, or by --reuse-values after a repair that has failed.
+func TestEachValueOfRepairCountsOnce(t *testing.T) {
+	r := newRelease(t)
+	r.must(install + unscheduled + "--set repair=first")
+	r.must(upgrade+"--set repair=second", "repair has turned off")
+	for _, value := range []string{"first", "", "second"} {
+		r.must(upgrade + "--set repair=" + value + " >notes")
+		r.refused("grep 'repair has turned off' notes")
+	}
+}

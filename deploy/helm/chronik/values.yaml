@@ -64,7 +64,7 @@ apply:
   allowDataLoss: false
   allowMovingKeys: false
 
-# Turns off the checks that keep the majority, for the one upgrade that changes this text: --set repair=$(date +%s)
+# Turns off the checks that keep the majority, for the first upgrade with this text: --set repair=$(date +%s)
 # With Argo CD they stay off until you empty it.
 repair: ""
 

@@ -3,6 +3,7 @@ Compares the values with what runs, and returns JSON. It finds nothing in helm t
 
   before    the number of nodes so far, 0 if nothing was found
   repair    the checks are turned off
+  repairs   the checksums of all values of repair, this one included
   restarts  pods would be replaced
   running   some node's container runs
   ready     the numbers of the ready pods
@@ -29,9 +30,13 @@ Compares the values with what runs, and returns JSON. It finds nothing in helm t
 {{- $peers := dig "data" "peers" "" $record | splitList "," | compact -}}
 {{- $before := max (dig "spec" "replicas" 0 $set) (len $peers) | int -}}
 {{- $change := dict "before" $before "restarts" false "ready" list "stuck" dict "claims" list -}}
-{{- if .Values.repair -}}
-  {{- $_ := set $change "repair" (dig "metadata" "annotations" "chronik/repair" "" $record | ne (toJson .Values.repair | sha256sum)) -}}
+{{- $repairs := dig "metadata" "annotations" "chronik/repair" "" $record | splitList "," | compact -}}
+{{- with .Values.repair -}}
+  {{- $sum := toJson . | sha256sum | trunc 12 -}}
+  {{- $_ := set $change "repair" (has $sum $repairs | not) -}}
+  {{- $repairs = append $repairs $sum | uniq -}}
 {{- end -}}
+{{- $_ := set $change "repairs" $repairs -}}
 {{- with $set -}}
   {{- $_ := set $change "size" (first .spec.volumeClaimTemplates).spec.resources.requests.storage -}}
   {{- $_ := set $change "restarts" (dig "metadata" "annotations" "checksum/pod" "" .spec.template | ne $checksum) -}}

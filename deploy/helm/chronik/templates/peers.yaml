@@ -4,10 +4,10 @@ kind: ConfigMap
 metadata:
   name: {{ include "chronik.name" . }}-peers
   labels: {{- include "chronik.labels" . | nindent 4 }}
-  {{- with .Values.repair }}
-  # Tells later upgrades that this value of repair is used up.
+  {{- with (include "chronik.change" . | fromJson).repairs }}
+  # Tells later upgrades that these values of repair are used up.
   annotations:
-    chronik/repair: {{ toJson . | sha256sum | quote }}
+    chronik/repair: {{ join "," . | quote }}
   {{- end }}
 data:
   peers: {{ include "chronik.peers" . | quote }}
