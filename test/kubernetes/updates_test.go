@@ -102,3 +102,16 @@ func TestEachValueOfRepairCountsOnce(t *testing.T) {
 		r.refused("grep 'repair has turned off' notes")
 	}
 }
+
+// A pod that restarts while another is down serves, but does not get ready. An old image has no Job
+// that would notice.
+func TestAPodThatServesUnreadyIsNotStoppedWhileOneIsDown(t *testing.T) {
+	r := newRelease(t)
+	r.must(install + unscheduled + "--set image.tag=v0.4.0")
+	for pod, ready := range map[string]string{"1": "True", "3": "False"} {
+		r.eventually("kubectl patch pod orders-chronik-" + pod + ` --subresource status --patch '{"status": {` +
+			`"containerStatuses": [{"name": "chronik", "state": {"running": {}}}],` +
+			`"conditions": [{"type": "Ready", "status": "` + ready + `"}]}}'`)
+	}
+	r.refused(upgrade+"--set resources.limits.memory=4Gi", "orders-chronik-2 is not ready", "would stop orders-chronik-3")
+}

@@ -5,7 +5,7 @@ Compares the values with what runs, and returns JSON. It finds nothing in helm t
   repair    the checks are turned off
   repairs   the checksums of all values of repair, this one included
   restarts  pods would be replaced
-  running   some node's container runs
+  running   the highest number of a pod whose node runs, if any
   ready     the numbers of the ready pods
   stuck     the UIDs of the outdated pods that don't run, by name; Kubernetes replaces only the last pod by itself
   claims    the numbers of the new pods whose volumes exist already
@@ -50,7 +50,7 @@ Compares the values with what runs, and returns JSON. It finds nothing in helm t
       {{- $runs := false -}}
       {{- range .status.containerStatuses }}{{ if eq .name "chronik" }}{{ $runs = hasKey .state "running" }}{{ end }}{{ end -}}
       {{- if $runs -}}
-        {{- $_ := set $change "running" true -}}
+        {{- $_ := set $change "running" (toString $id) -}}
       {{- else if and $outdated (lt $id $nodes) -}}
         {{- $_ := set $change.stuck $podName .metadata.uid -}}
       {{- end -}}
@@ -82,17 +82,17 @@ Compares the values with what runs, and returns JSON. It finds nothing in helm t
 {{- end -}}
 {{- end -}}
 
-{{/* Kubernetes replaces pods from the highest number down, and does not look at those below. */}}
+{{/* Kubernetes replaces pods from the highest number down, and does not look at those below. A pod serves before it is ready. */}}
 {{- define "chronik.podIsDown" -}}
 {{- $change := include "chronik.change" . | fromJson -}}
 {{- if and $change.restarts $change.ready -}}
   {{- $name := include "chronik.name" . -}}
   {{- $down := list -}}
-  {{- range untilStep 1 (last $change.ready | int) 1 -}}
+  {{- range untilStep 1 (int $change.running) 1 -}}
     {{- if not (has (toString .) $change.ready) }}{{ $down = append $down (printf "%s-%d" $name .) }}{{ end -}}
   {{- end -}}
   {{- with $down -}}
-Pod {{ first . }} is not ready, and this upgrade would stop {{ $name }}-{{ last $change.ready }} too, which can take the majority away.
+Pod {{ first . }} is not ready, and this upgrade would stop {{ $name }}-{{ $change.running }} too, which can take the majority away.
 Repeat it when all pods are ready. This shows what they wait for:
 
   kubectl --namespace {{ $.Release.Namespace }} describe pod {{ join " " . }}
