@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -74,6 +76,9 @@ func (c *releaseChange) check(cmd *cobra.Command, o *options) error {
 	if c.shrinks || mayExist(ctx, fmt.Sprintf("%s-%d.%s", c.set, c.Nodes+1, c.domain)) {
 		return fmt.Errorf("the cluster does not tell whether the nodes above %d are drained: %w", c.Nodes, unknown)
 	}
+	if objection := c.AgainstBlindly(o.listening(ctx)); objection != nil {
+		return errors.New(objection.Text)
+	}
 	// The change may be the cluster's repair, or may bring the very login that has just failed.
 	cmd.Println("the change goes on unchecked:", unknown)
 	return nil
@@ -87,6 +92,24 @@ func (c *releaseChange) judge(view *client.Overview) *client.Objection {
 		}
 	}
 	return view.Against(c.Rollout)
+}
+
+// listening tells for each address in --brokers whether it takes connections. The chart lists the pods
+// there in order.
+func (o *options) listening(ctx context.Context) []bool {
+	addrs := strings.Split(o.brokers, ",")
+	up := make([]bool, len(addrs))
+	var dials sync.WaitGroup
+	for i, addr := range addrs {
+		dials.Go(func() {
+			if conn, err := (&net.Dialer{Timeout: o.timeout}).DialContext(ctx, "tcp", addr); err == nil {
+				up[i] = true
+				conn.Close()
+			}
+		})
+	}
+	dials.Wait()
+	return up
 }
 
 // mayExist is false if DNS denies that there is such a host.

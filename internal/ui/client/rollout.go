@@ -106,14 +106,34 @@ func (o *Overview) Against(r Rollout) *Objection {
 		return nil
 	}
 	if len(down) > 0 && down[0] < highestUp {
-		return &Objection{Passing: true, Text: fmt.Sprintf("node %d is down, and node %d would be stopped too. "+
-			"Bring node %[1]d back first", down[0], highestUp)}
+		return secondDown(down[0], highestUp)
 	}
 	if why := o.Indispensable(last.ID, leaving...); why != "" && last.Up {
 		return &Objection{Passing: true, Text: why + ". Change the number of nodes in a step of its own, " +
 			"and wait for the replicas: chronik cluster restart-ready --wait"}
 	}
 	return nil
+}
+
+// AgainstBlindly is Overview.Against for a client that gets no overview, as with a wrong password. It
+// only knows which of the nodes 1, 2 and so on are up. It does not defend a majority that is lost.
+func (r Rollout) AgainstBlindly(up []bool) *Objection {
+	var count, highest int32
+	for i, isUp := range up {
+		if isUp {
+			count++
+			highest = int32(i + 1)
+		}
+	}
+	if !r.Restarts || count == highest || count <= highest/2 {
+		return nil
+	}
+	return secondDown(int32(slices.Index(up, false)+1), highest)
+}
+
+func secondDown(down, next int32) *Objection {
+	return &Objection{Passing: true, Text: fmt.Sprintf("node %d is down, and node %d would be stopped too. "+
+		"Bring node %[1]d back first", down, next)}
 }
 
 // againstLeaving objects if a rollout leaves a node without a pod too early.

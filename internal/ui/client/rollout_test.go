@@ -77,3 +77,18 @@ func TestRolloutsThatTakeTheMajorityAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestWithoutALoginNoSecondNodeIsStopped(t *testing.T) {
+	for nodes, refused := range map[string]bool{"+++": false, "+-+": true, "-++--": true, "++-": false, "--+": false, "---": false} {
+		var up []bool
+		for _, sign := range nodes {
+			up = append(up, sign == '+')
+		}
+		if got := (Rollout{Restarts: true}).AgainstBlindly(up); (got != nil) != refused {
+			t.Errorf("%s: got %+v", nodes, got)
+		}
+		if got := (Rollout{}).AgainstBlindly(up); got != nil {
+			t.Errorf("%s without a restart: got %+v", nodes, got)
+		}
+	}
+}
