@@ -108,10 +108,25 @@ func TestEachValueOfRepairCountsOnce(t *testing.T) {
 func TestAPodThatServesUnreadyIsNotStoppedWhileOneIsDown(t *testing.T) {
 	r := newRelease(t)
 	r.must(install + unscheduled + "--set image.tag=v0.4.0")
-	for pod, ready := range map[string]string{"1": "True", "3": "False"} {
-		r.eventually("kubectl patch pod orders-chronik-" + pod + ` --subresource status --patch '{"status": {` +
-			`"containerStatuses": [{"name": "chronik", "state": {"running": {}}}],` +
-			`"conditions": [{"type": "Ready", "status": "` + ready + `"}]}}'`)
-	}
+	r.pretendRunning("1", "True")
+	r.pretendRunning("3", "False")
 	r.refused(upgrade+"--set resources.limits.memory=4Gi", "orders-chronik-2 is not ready", "would stop orders-chronik-3")
+}
+
+// pretendRunning writes the status of an unscheduled pod.
+func (r *release) pretendRunning(pod, ready string) {
+	r.Helper()
+	r.eventually("kubectl patch pod orders-chronik-" + pod + ` --subresource status --patch '{"status": {` +
+		`"containerStatuses": [{"name": "chronik", "state": {"running": {}}}],` +
+		`"conditions": [{"type": "Ready", "status": "` + ready + `"}]}}'`)
+}
+
+func TestForgottenValuesDoNotOpenTheCluster(t *testing.T) {
+	r := newRelease(t)
+	r.must(install + unscheduled + "--set nodes=1,tls.secretName=certs,admin.secretName=admin,listeners.default.protocol=sasl_ssl")
+	r.pretendRunning("1", "True")
+	const trial = "--dry-run=server --set nodes=1"
+	r.must(upgrade + trial)
+	r.refused("helm upgrade orders $CHART "+trial, "turn logins off", "--reuse-values")
+	r.refused(upgrade+trial+",tls.secretName=,listeners.default.protocol=sasl_plaintext", "turn TLS off")
 }

@@ -9,6 +9,7 @@ Compares the values with what runs, and returns JSON. It finds nothing in helm t
   ready     the numbers of the ready pods
   stuck     the UIDs of the outdated pods that don't run, by name; Kubernetes replaces only the last pod by itself
   claims    the numbers of the new pods whose volumes exist already
+  opens     the protection that the pods would lose, if any
   size      the size of new volumes so far
 */}}
 {{- define "chronik.change" -}}
@@ -38,6 +39,11 @@ Compares the values with what runs, and returns JSON. It finds nothing in helm t
 {{- end -}}
 {{- $_ := set $change "repairs" $repairs -}}
 {{- with $set -}}
+  {{- $had := toJson (first .spec.template.spec.containers).env -}}
+  {{- $has := print (include "chronik.nodeEnv" $) (toJson $.Values.extraEnv) -}}
+  {{- range $protection, $sign := dict "TLS" "CHRONIK_CERTS_DIR" "logins" "(?i)sasl_(ssl|plaintext)://" -}}
+    {{- if and (regexMatch $sign $had) (not (regexMatch $sign $has)) }}{{ $_ := set $change "opens" $protection }}{{ end -}}
+  {{- end -}}
   {{- $_ := set $change "size" (first .spec.volumeClaimTemplates).spec.resources.requests.storage -}}
   {{- $_ := set $change "restarts" (dig "metadata" "annotations" "checksum/pod" "" .spec.template | ne $checksum) -}}
 {{- end -}}
@@ -76,7 +82,7 @@ Compares the values with what runs, and returns JSON. It finds nothing in helm t
   {{- fail (include "chronik.otherSize" .) -}}
 {{- end -}}
 {{- if not $change.repair -}}
-  {{- with or (include "chronik.podIsDown" .) (include "chronik.missingCertificate" .) (include "chronik.uncheckedShrink" .) -}}
+  {{- with or (include "chronik.opens" .) (include "chronik.podIsDown" .) (include "chronik.missingCertificate" .) (include "chronik.uncheckedShrink" .) -}}
     {{- fail (printf "\n\n%s\nNothing was changed. %s" . (include "chronik.override" $)) -}}
   {{- end -}}
 {{- end -}}
@@ -97,6 +103,14 @@ Repeat it when all pods are ready. This shows what they wait for:
 
   kubectl --namespace {{ $.Release.Namespace }} describe pod {{ join " " . }}
 {{ end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Without a ready pod, the upgrade may be the correction of a first install. */}}
+{{- define "chronik.opens" -}}
+{{- $change := include "chronik.change" . | fromJson -}}
+{{- if and $change.opens $change.ready -}}
+This upgrade would turn {{ $change.opens }} off. To keep the earlier values, add --reuse-values or your file of values.
 {{- end -}}
 {{- end -}}
 
