@@ -74,7 +74,7 @@ clusterDomain: cluster.local
 tls:
   # A secret with ca.crt, and node-1.crt and node-1.key for node 1, and so on. With it, every connection is encrypted and needs a
   # certificate. client.crt and client.key in it let pods ask their cluster whether it is in sync; if you give
-  # permissions, that client is a super user. Each pod sees its own key only. So it does not notice when you change the secret: run
+  # permissions, make that client a super user. Each pod sees its own key only. So it does not notice when you change the secret: run
   # kubectl rollout restart afterwards.
   secretName: ""
   # In place of secretName, takes the secrets that cert-manager writes. Nodes follow their renewals without a restart.
