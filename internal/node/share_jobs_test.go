@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/testutil/long"
@@ -104,4 +105,28 @@ func TestAGroupWithoutMembersKeepsTheJobsOfNewPartitions(t *testing.T) {
 	j.decided(err)
 	produce(t, client(t, j.nodes), "jobs", 1, "job")
 	j.await("the starts that hold retention back", "[0+0 0+1]", j.progress)
+}
+
+func TestAcksOfAnOrderedGroupReachTheLeaderFromAnyNode(t *testing.T) {
+	long.TestOrRace(t)
+	j := startJobs(t, newTestCluster(t, 2, quickShares, steady), 1)
+	j.configure(config.ShareOrder, "key")
+	j.subscribe()
+	j.sendAt(time.Now(), "aaaa")
+	leader := leaderOf(t, j.nodes, "jobs", 0)
+	w, stray := j.worker(leader, "w"), j.worker(j.nodes[leader.cfg.ID()%2], "w")
+	w.wait = longPoll
+	gets := func(want string) { j.await("the next job", want, func() any { return w.fetch(9) }) }
+	gets("[0-0#1]")
+	stray.epoch = 5
+	j.want("an ack after the session's end", stray.ack(0, 0, share.Accept), kerr.ShareSessionNotFound.Code)
+	gets("[1-1#1]")
+	stray.epoch = 0
+	j.want("an ack at a follower", []any{stray.fetch(1), stray.ack(1, 1, share.Accept)}, "[6 6]")
+	gets("[2-2#1]")
+	for _, kind := range []int8{share.Renew, share.Accept} {
+		stray.epoch = adminapi.NoShareSession
+		j.want("an ack without a session", stray.ack(2, 2, kind), 0)
+	}
+	gets("[3-3#1]")
 }

@@ -108,7 +108,8 @@ func recordErrors(faults []record.Fault, rules *record.Rules) *RecordErrors {
 		out.Records[i] = RecordError{Index: f.Index, Message: "a compacted topic needs keys"}
 		if !f.NoKey {
 			out.Err = ErrInvalidTimestamp
-			out.Records[i].Message = fmt.Sprintf("timestamp %d is outside of [%d, %d]", f.Timestamp, rules.Earliest, rules.Latest)
+			out.Records[i].Message = fmt.Sprintf("timestamp %d is outside of [%d, %d], which the topic's message.timestamp.before.max.ms "+
+				"and message.timestamp.after.max.ms allow", f.Timestamp, rules.Earliest, rules.Latest)
 		}
 	}
 	return out

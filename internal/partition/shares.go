@@ -362,7 +362,11 @@ func (s *Shares) Acknowledge(m *ShareMember, acks []share.Ack, release bool, don
 		return
 	}
 	var tally share.Tally
-	if err := q.Acknowledge(m.ID, m.Via, acks, s.now(q.lead), &tally); err != nil {
+	via := m.Via
+	if m.Strict {
+		via = share.AnySession
+	}
+	if err := q.Acknowledge(m.ID, via, acks, s.now(q.lead), &tally); err != nil {
 		s.answer(done, s.refusal(q, err))
 		done = nil
 	}

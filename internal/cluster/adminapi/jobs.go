@@ -1,5 +1,11 @@
 package adminapi
 
+import "math"
+
+// NoShareSession is the session epoch of a ShareAcknowledge that needs no session. Any node passes its
+// acks to their leaders, which refuse them unless the member has the locks.
+const NoShareSession = math.MinInt32
+
 // Jobs describes the unfinished records of a share group in one partition, if the group lets them wait
 // or keeps them.
 type Jobs struct {

@@ -3,6 +3,7 @@ package sharefetch
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -53,7 +54,7 @@ func describeJobs(s *partition.Shares, call *proxy.ShareCall) *adminapi.Jobs {
 // followLeaders sends an ordered group's acks again that have met a change of leaders in one-address
 // mode. Their client would drop them, and do the jobs again.
 func (op *shareRequest) followLeaders(ctx context.Context) {
-	if !op.config.Ordered || !op.rc.Mode.OneAddress || op.rc.FromPeer {
+	if !op.config.Ordered || !op.rc.Mode.OneAddress && !op.passesOn || op.rc.FromPeer {
 		return
 	}
 	clk := op.e.env.Clock
@@ -77,6 +78,32 @@ func (op *shareRequest) followLeaders(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// salvageAcks passes an ordered group's acks to their leaders, although the client is told that its
+// session or its leader is gone. It will not send them again, and may not come to the new leader for a
+// while, so their keys would wait. refusal is the error of the whole request.
+func (op *shareRequest) salvageAcks(ctx context.Context, refusal error) {
+	if !op.config.Ordered || !op.acked || op.rc.FromPeer || op.epoch == NoSession {
+		return
+	}
+	again := newShareRequest(op.e, op.rc, &op.member.Group, &op.member.ID, 1)
+	again.member.Via = op.member.Via
+	again.may = op.may
+	again.renews = op.renews
+	again.passesOn = true
+	for _, p := range op.parts {
+		moved := request.CodeOf(p.ackErr) == kerr.NotLeaderForPartition.Code && !op.rc.Mode.OneAddress
+		if len(p.sent) > 0 && (moved || errors.Is(refusal, kerr.ShareSessionNotFound)) {
+			again.part(p.Partition).sent = p.sent
+			again.acked = true
+		}
+	}
+	ctx, cancel := clock.WithTimeout(ctx, op.e.env.Clock, share.HandoverTime)
+	defer cancel()
+	again.resolve(again.parts)
+	again.beginAcks(again.parts)
+	again.finishAcks(ctx)
 }
 
 // doubtSession ends the session of an ordered group's member who may have locks that it will never

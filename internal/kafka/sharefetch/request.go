@@ -12,6 +12,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
@@ -24,21 +25,22 @@ import (
 // NoSession is the session epoch of the requests on request.HTTPListener. Such a request takes records
 // from the partitions that it names, in their order, and the end of its connection releases nothing.
 // Its acks are strict (partition.ShareMember).
-const NoSession = math.MinInt32
+const NoSession = adminapi.NoShareSession
 
 // shareRequest is a ShareFetch or a ShareAcknowledge in progress.
 //
 // In one-address mode the session stays on the client's node. That node sends the leaders requests
 // of the same two APIs, which they carry out without a session.
 type shareRequest struct {
-	e      *Engine
-	rc     *request.Context
-	may    access.Permit
-	member partition.ShareMember
-	config *shareConfig
-	epoch  int32
-	renews bool
-	fetch  *kmsg.ShareFetchRequest // nil for a ShareAcknowledge
+	e        *Engine
+	rc       *request.Context
+	may      access.Permit
+	member   partition.ShareMember
+	config   *shareConfig
+	epoch    int32
+	renews   bool
+	passesOn bool                    // it goes to the leaders as in one-address mode, whatever its listener
+	fetch    *kmsg.ShareFetchRequest // nil for a ShareAcknowledge
 
 	session   *shareSession   // nil if the request ends it, has NoSession, or comes from another node
 	interrupt <-chan struct{} // see shareSession.next
@@ -121,6 +123,8 @@ func (op *shareRequest) begin() error {
 		err = request.Coded(kerr.InvalidRequest, "the member id is empty or too long")
 	case op.rc.FromPeer, op.epoch == NoSession && op.rc.Mode.Name == request.HTTPListener:
 		op.wanted = op.parts
+	case f == nil && op.epoch == NoSession:
+		op.passesOn = true
 	case f == nil && op.epoch == 0:
 		err = kerr.InvalidShareSessionEpoch
 	case f == nil:
@@ -165,7 +169,11 @@ func (op *shareRequest) find(img *metadata.Image, p *sharePart) *kerr.Error {
 		return k
 	}
 	p.raftGroup = at.Group
-	if p.node, _ = op.e.env.Elsewhere(op.rc, at.Group); p.node >= 0 {
+	rc := op.rc
+	if op.passesOn {
+		rc = &request.Context{Mode: request.ListenerConfig{OneAddress: true}}
+	}
+	if p.node, _ = op.e.env.Elsewhere(rc, at.Group); p.node >= 0 {
 		return nil
 	}
 	local := op.e.replica(at.Group)

@@ -35,6 +35,7 @@ func (e *Engine) StartFetch(rc *request.Context, req *kmsg.ShareFetchRequest) fu
 			defer stop()
 			clock.Select(e.env.Clock, over, e.env.Draining, ctx.Done())
 		}
+		op.salvageAcks(ctx, err)
 		resp := &heldResponse{ShareFetchResponse: op.answer(err), memory: e.cfg.Memory, held: t.held}
 		if rc.FromPeer {
 			resp.Release() // The broker counts the encoded answer.
@@ -60,6 +61,7 @@ func (e *Engine) StartAcknowledge(rc *request.Context, req *kmsg.ShareAcknowledg
 		if err == nil {
 			op.finishAcks(ctx)
 		}
+		op.salvageAcks(ctx, err)
 		all := op.answer(err)
 		resp := &kmsg.ShareAcknowledgeResponse{ErrorCode: all.ErrorCode, ErrorMessage: all.ErrorMessage, AcquisitionLockTimeoutMillis: all.AcquisitionLockTimeoutMillis}
 		for _, t := range all.Topics {

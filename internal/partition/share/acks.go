@@ -51,7 +51,7 @@ func (q *Queue) Acknowledge(member string, via int64, acks []Ack, now time.Durat
 			h, end := q.holds.at(at)
 			end = min(end, a.Last+1)
 			switch {
-			case h.why == locked && h.member == member && (!h.again || h.via == via):
+			case h.why == locked && h.member == member && (!h.again || h.via == via || via == AnySession):
 				held = a.appendTypes(held, at, end)
 			case end > q.group.start:
 				return fmt.Errorf("offset %d: %w", max(at, q.group.start), ErrNotLocked)
@@ -61,7 +61,12 @@ func (q *Queue) Acknowledge(member string, via int64, acks []Ack, now time.Durat
 	}
 	for _, r := range held {
 		if tally[r.v] += r.end - r.first; r.v == Renew {
-			q.setHold(r.first, r.end, hold{why: locked, via: via, member: member, until: now + q.Settings.LockDuration})
+			h, _ := q.holds.at(r.first)
+			h.until = now + q.Settings.LockDuration
+			if via != AnySession && !q.Settings.Ordered { // Relock goes by the session that has delivered it.
+				h.via = via
+			}
+			q.setHold(r.first, r.end, h)
 		} else {
 			q.endLock(r.first, r.end, [...]Status{Gap: Done, Accept: Done, Release: Available, Reject: Rejected}[r.v])
 		}

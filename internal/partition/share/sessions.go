@@ -10,6 +10,9 @@ import "time"
 // sessions there, and is 0 if the node does not tell it.
 func Via(node int32, session uint32) int64 { return int64(session)<<32 | int64(node) }
 
+// AnySession is the Via of acks from a member who knows that it has only one delivery of each record.
+const AnySession = -1
+
 func sameNode(via, other int64) bool { return int32(via) == int32(other) }
 
 // Relock renews the locks that a member of an ordered group has from another session, and returns

@@ -82,6 +82,7 @@ func configAlter(o *options) *cobra.Command {
 				return err
 			}
 			s.NoteInert(of.Table, changes)
+			s.NoteUnkept(ctx, of.Name, changes)
 			if e.dry {
 				fmt.Fprintf(s.errs, "%s could be altered\n", of)
 			} else {

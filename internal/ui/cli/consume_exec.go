@@ -19,10 +19,10 @@ import (
 const stopTime = 5 * time.Second
 
 // runJob gives a job to the command of --exec, and returns the answer to it. An error ends the worker.
-func (r *reader) runJob(ctx context.Context, job *kgo.Record) (kgo.AckStatus, error) {
+func (r *reader) runJob(ctx context.Context, job *heldJob) (kgo.AckStatus, error) {
 	var input bytes.Buffer
 	r.out.Reset(&input)
-	if err := errors.Join(r.print(ctx, job), r.out.Flush()); err != nil {
+	if err := errors.Join(r.print(ctx, job.Record), r.out.Flush()); err != nil {
 		return kgo.AckRelease, err
 	}
 	running, stop := context.WithCancelCause(context.WithoutCancel(ctx))
@@ -33,9 +33,9 @@ func (r *reader) runJob(ctx context.Context, job *kgo.Record) (kgo.AckStatus, er
 		fmt.Sprint("JOB_OFFSET=", job.Offset), fmt.Sprint("JOB_ATTEMPT=", job.DeliveryCount()))
 
 	var watchers sync.WaitGroup
-	watchers.Go(func() { stop(r.keepLock(running, job)) })
+	watchers.Go(func() { stop(job.keepLock(running)) })
 	watchers.Go(func() { stop(r.awaitSecondSignal(ctx, running)) })
-	err := cmd.Run()
+	err := runWatched(cmd)
 	if running.Err() != nil {
 		killChildren(cmd)
 		err = fmt.Errorf("the command was stopped: %w", context.Cause(running))
@@ -60,30 +60,6 @@ func judgeExit(err error, code int, started bool) (status kgo.AckStatus, fatal b
 		return kgo.AckAccept, false
 	}
 	return kgo.AckRelease, !started || code == 126 || code == 127
-}
-
-// keepLock renews a job's lock until ctx ends. After a failure it returns the error shortly before the
-// lock ends, because the job then goes to another worker.
-func (r *reader) keepLock(ctx context.Context, job *kgo.Record) error {
-	until := job.AcquisitionDeadline()
-	lock := time.Until(until)
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(lock / 3):
-		}
-		asked := time.Now()
-		held, cancel := context.WithDeadline(ctx, until.Add(-lock/6))
-		job.Ack(kgo.AckRenew)
-		if err := r.flushAcks(held); err != nil {
-			<-held.Done()
-			cancel()
-			return fmt.Errorf("its lock can't be renewed: %w", err)
-		}
-		cancel()
-		until = asked.Add(lock)
-	}
 }
 
 // awaitSecondSignal lets a command finish after the signal that has ended worker. It returns at the

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
@@ -20,6 +22,9 @@ import (
 type sharing struct {
 	group, ack, command string // the flags
 	status              kgo.AckStatus
+	// With --exec, client is a client id that no other worker has, and member its id in the group once
+	// that was needed.
+	client, member string
 	// failed is the error of an acknowledgement that the user has not heard of yet.
 	failed atomic.Pointer[error]
 }
@@ -50,7 +55,15 @@ func (c *consuming) shareOptions() ([]kgo.Opt, error) {
 	if c.count > 0 || sh.command != "" {
 		most = 1
 	}
-	return []kgo.Opt{kgo.ShareGroup(sh.group), kgo.ConsumeTopics(c.topics...), kgo.ShareMaxRecords(most), kgo.ShareMaxRecordsStrict(), kgo.FetchMaxWait(50 * time.Millisecond),
+	sh.client = adminapi.CommandLineClient
+	if sh.command != "" {
+		if err := checkCommand(sh.command); err != nil {
+			return nil, fmt.Errorf("--exec can't run its command: %w", err)
+		}
+		sh.client += "-worker-" + rand.Text()[:10]
+	}
+	return []kgo.Opt{kgo.ClientID(sh.client),
+		kgo.ShareGroup(sh.group), kgo.ConsumeTopics(c.topics...), kgo.ShareMaxRecords(most), kgo.ShareMaxRecordsStrict(), kgo.FetchMaxWait(50 * time.Millisecond),
 		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
 			if err := results.Error(); err != nil {
 				sh.failed.Store(&err)
@@ -129,8 +142,11 @@ func (r *reader) doJobs(ctx context.Context) (fetches kgo.Fetches, status kgo.Ac
 	if r.c.share.command != "" {
 		fetches = r.source.PollRecords(ctx, 1)
 		for job := range fetches.RecordsAll() {
-			status, err = r.runJob(ctx, job)
-			job.Ack(status) // MarkAcks passes over a job that was renewed.
+			held := &heldJob{Record: job, r: r}
+			status, err = r.runJob(ctx, held)
+			if failed := held.finish(ctx, status); failed != nil {
+				r.c.share.failed.Store(&failed)
+			}
 		}
 		return fetches, status, err
 	}

@@ -14,3 +14,8 @@ func shellCommand(ctx context.Context, line string) *exec.Cmd {
 
 // killChildren does nothing, because there are no process groups here.
 func killChildren(*exec.Cmd) {}
+
+// checkCommand finds no mistake, because this shell can't read a line without running it.
+func checkCommand(string) error { return nil }
+
+func runWatched(cmd *exec.Cmd) error { return cmd.Run() }

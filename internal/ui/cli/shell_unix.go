@@ -3,8 +3,11 @@
 package cli
 
 import (
+	"bytes"
 	"context"
+	"fmt"
 	"os/exec"
+	"regexp"
 	"syscall"
 	"time"
 )
@@ -30,4 +33,40 @@ func killChildren(cmd *exec.Cmd) {
 			return
 		}
 	}
+}
+
+// firstWord matches the name of a line's first program, if that is written plainly.
+var firstWord = regexp.MustCompile(`^\s*([\w./-]+)(\s+[^\s(]|\s*$)`)
+
+// checkCommand finds the mistakes in a line that would let it fail for every job, without running it.
+func checkCommand(line string) error {
+	if out, err := exec.Command("/bin/sh", "-n", "-c", line).CombinedOutput(); err != nil {
+		return fmt.Errorf("%w: %s", err, bytes.TrimSpace(out))
+	}
+	if word := firstWord.FindStringSubmatch(line); word != nil && exec.Command("/bin/sh", "-c", `command -v "$0"`, word[1]).Run() != nil {
+		return fmt.Errorf("%s is not found", word[1])
+	}
+	return nil
+}
+
+// runWatched runs a result of shellCommand. A second shell ends it and its children if this process dies,
+// or they would go on beside the next worker's.
+func runWatched(cmd *exec.Cmd) error {
+	watcher := exec.Command("/bin/sh", "-c", `read -r group || exit; read -r ended || kill -s TERM -- "-$group"`)
+	watcher.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	tell, err := watcher.StdinPipe()
+	if err != nil {
+		return err
+	}
+	if err := watcher.Start(); err != nil {
+		return err
+	}
+	if err = cmd.Start(); err == nil {
+		fmt.Fprintln(tell, cmd.Process.Pid)
+		err = cmd.Wait()
+		fmt.Fprintln(tell)
+	}
+	tell.Close()
+	_ = watcher.Wait() // Its exit code says nothing about the job.
+	return err
 }

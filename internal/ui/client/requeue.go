@@ -66,7 +66,16 @@ func (s *Cluster) Requeue(ctx context.Context, group string, producer *kgo.Clien
 			err = r.partition(ctx, end.Partition, end.Log)
 		}
 	}
+	if lacksPermission(err) {
+		err = fmt.Errorf("%w\nThe user needs read on %s, and read and write on the topics of the jobs", err, r.Letters)
+	}
 	return r.Requeued, err
+}
+
+// lacksPermission reports whether an error is a topic's refusal. A producer that may write to no topic
+// hears of the cluster instead.
+func lacksPermission(err error) bool {
+	return errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed)
 }
 
 // prepare looks up the group, and the ends of its letters' topic.
@@ -131,7 +140,9 @@ func (r *requeuing) partition(ctx context.Context, partition int32, log Extent) 
 		if err := ctx.Err(); err != nil || letter.Offset < next {
 			return err
 		}
-		if err := r.letter(ctx, letter); err != nil {
+		if err := r.letter(ctx, letter); lacksPermission(err) {
+			return fmt.Errorf("the letter at offset %d of %s: %w", letter.Offset, PartitionName(r.Letters, partition), err)
+		} else if err != nil {
 			return fmt.Errorf("the letter at offset %d of %s: %w\nTo leave it out, run: chronik group seek %s --topic %s --partition %d --to %d --execute",
 				letter.Offset, PartitionName(r.Letters, partition), err, Quoted(r.bookmarkName()), r.Letters, partition, letter.Offset+1)
 		}

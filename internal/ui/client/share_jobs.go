@@ -3,9 +3,13 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/config"
 )
@@ -56,4 +60,22 @@ func (s *Cluster) OrderWarnings(ctx context.Context, topic string) (warnings []s
 		}
 	}
 	return warnings
+}
+
+// NoteUnkept names the topics in which a change of a group's share.keep.unfinished keeps nothing yet.
+func (s *Cluster) NoteUnkept(ctx context.Context, group string, changes []kadm.AlterConfig) {
+	i := slices.IndexFunc(changes, func(c kadm.AlterConfig) bool { return c.Name == config.ShareKeep && c.Value != nil })
+	if i < 0 {
+		return
+	}
+	kept, _ := config.ParseKept(*changes[i].Value)
+	starts, _ := s.shareOffsets(ctx, group) // A new group has none.
+	for _, topic := range kept.Topics() {
+		if _, err := s.Topic(ctx, topic); errors.Is(err, kerr.UnknownTopicOrPartition) {
+			s.Note(fmt.Sprintf("there is no topic %s, whose jobs the group is to keep", topic))
+		} else if len(starts[topic]) == 0 {
+			s.Note(fmt.Sprintf("the jobs of %s are kept once the group reads it. If no worker has run yet, begin now with: "+
+				"chronik group seek %s --share --topic %s --to start --execute", topic, Quoted(group), topic))
+		}
+	}
 }
