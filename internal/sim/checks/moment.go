@@ -159,7 +159,10 @@ func (m *moment) readShares(p *Partition, saved *objformat.Saved) {
 		switch r := p.queue.records[at]; {
 		case r == nil || r.rejects > 0:
 		case at < progress.Start:
-			m.has(r.finishSent, "the acceptance of offset ", at, " of ", p)
+			// A group also passes records that are exhausted or compacted away, and a late ack of them succeeds.
+			if !r.dead && !r.lettered && p.Compacted == nil {
+				m.has(r.acceptSent, "the acceptance of offset ", at, " of ", p)
+			}
 		default:
 			m.lacks(r.finished, "the acceptance of offset ", at, " of ", p)
 		}

@@ -41,7 +41,7 @@ type sharedRecord struct {
 	// accepts and rejects count the acks that were sent, and not refused for certain.
 	accepts, rejects int
 	finished         time.Time // when the first of them was answered
-	finishSent       time.Time // when that one was sent
+	acceptSent       time.Time // when the first acceptance was sent, whose answer may have been lost
 	released         time.Time // when the last release was answered
 	count            int16     // of the delivery that this has ended
 	dead, lettered   bool
@@ -97,6 +97,9 @@ func (s *Shares) Begin(member string, open func() bool, acks []*Hold) *ShareRequ
 		}
 	}
 	for _, h := range acks {
+		if rec := h.Queue.at(h.Offset); h.Ack == share.Accept && rec.acceptSent.IsZero() {
+			rec.acceptSent = r.sent
+		}
 		if h.tally(1); h.Ack != share.Renew {
 			h.until = time.Time{}
 		}
@@ -144,7 +147,6 @@ func (r *ShareRequest) Acknowledged(q *Queue, code *kerr.Error) {
 			rec.released, rec.count = w.Clock.Now(), h.count
 		case rec.finished.IsZero():
 			rec.finished = w.Clock.Now()
-			rec.finishSent = r.sent
 		}
 	}
 }
