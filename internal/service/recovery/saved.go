@@ -31,7 +31,9 @@ func (f *Founding) withBucket(ctx context.Context, img *metadata.Image) *metadat
 	defer cancel()
 	names := []string{objformat.Newest}
 	backups, _, failure := objformat.ListBackups(ctx, f.Store)
-	if last, ok := objformat.LastDone(backups); ok { // Images are saved at intervals, so it may be younger.
+	// Images are saved at intervals, so a backup may be younger. But unless it is one moment, its
+	// topics may be much older than its index.
+	if last, ok := objformat.LastDone(backups); ok && last.OneMoment {
 		names = append(names, last.Name)
 	}
 	for _, name := range names {
@@ -66,7 +68,7 @@ func (s savedMetadata) follows(img *metadata.Image) bool {
 }
 
 // addTo returns an image with the saved topics, configs, users, ACLs and quotas. Its new partitions have
-// no replicas before controller.Refound. A deleted topic stays, unless another has taken its name.
+// no replicas before controller.Refound.
 func (s savedMetadata) addTo(img *metadata.Image) *metadata.Image {
 	b := metadata.NewBuilder(img)
 	b.SetIndex(s.img.Index)
@@ -82,6 +84,8 @@ func (s savedMetadata) addTo(img *metadata.Image) *metadata.Image {
 	for id, configs := range s.img.GroupConfigs.All() {
 		b.PutGroupConfigs(id, configs)
 	}
+	s.updateLinks(b, img)
+	s.deleteOtherTopics(b, img)
 	reserved := img.Reserved()
 	for _, t := range s.topics {
 		known := img.Topics.At(t.Name)
@@ -92,6 +96,33 @@ func (s savedMetadata) addTo(img *metadata.Image) *metadata.Image {
 		}
 	}
 	return b.Build()
+}
+
+// updateLinks tells the links of img which of the saved ACLs and configs they have copied. Otherwise
+// these would stay after the source has removed them.
+func (s savedMetadata) updateLinks(b *metadata.Builder, img *metadata.Image) {
+	for name, known := range img.Links {
+		if saved := s.img.Links[name]; saved != nil && saved.Cluster == known.Cluster {
+			next := *known
+			next.Copied = saved.Copied
+			next.GroupConfigs = saved.GroupConfigs
+			b.PutLink(name, &next)
+		}
+	}
+}
+
+// deleteOtherTopics deletes the topics of img that were deleted later, because the saved ACLs may no
+// longer protect them. The topic of transactions is never saved.
+func (s savedMetadata) deleteOtherTopics(b *metadata.Builder, img *metadata.Image) {
+	stays := map[string]bool{metadata.TransactionTopic: true}
+	for _, t := range s.topics {
+		stays[t.Name] = true
+	}
+	for name, t := range img.Topics.All() {
+		if !stays[name] {
+			b.DeleteTopic(t)
+		}
+	}
 }
 
 // updatedTopic returns a saved topic with the partitions that the survivors know of it. known may be nil.

@@ -1,12 +1,21 @@
 package recovery
 
 import (
+	"cmp"
+	"log/slog"
+	"reflect"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
 
 func TestOnlyLaterMetadataOfTheSameHistoryCount(t *testing.T) {
@@ -41,5 +50,59 @@ func TestSavedTopicsAreAddedUnlessALinkCreatesThem(t *testing.T) {
 	}
 	if img.Topics.At("mirror") != nil {
 		t.Error("a mirror has become an ordinary topic")
+	}
+}
+
+func imageWithTopics(names ...string) *metadata.Image {
+	b := metadata.NewBuilder(metadata.Empty())
+	for i, name := range names {
+		b.PutTopic(&metadata.Topic{Name: name, ID: uuid.UUID{byte(1 + i)}, Partitions: []*metadata.Partition{{Group: b.TakeGroup()}}})
+	}
+	return b.Build()
+}
+
+// The topic may have been created again while a backup of release 0.4.0 was uploading.
+func TestOnlyABackupOfOneMomentReplacesTheSurvivorsTopics(t *testing.T) {
+	store, err := objstore.Open("file://" + t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	later := *metadata.Empty()
+	later.Index = 9
+	encoded, err := controller.EncodeImage(&later)
+	m := objformat.Manifest{Image: encoded, Topics: []objformat.Topic{{Name: "t", ID: uuid.UUID{9}, Partitions: make([]objformat.Pin, 1)}}}
+	backup := objformat.Backup{Name: "b", Began: time.Now()}
+	f := Founding{Store: store, Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler), Stage: func(string) {}}
+	for _, state := range []objformat.State{objformat.Begun, objformat.Done, objformat.Moment} {
+		if err := cmp.Or(err, objformat.Put(t.Context(), store, backup.Key(state), m)); err != nil {
+			t.Fatal(err)
+		}
+		got := f.withBucket(t.Context(), imageWithTopics("t")).Topics.At("t")
+		if replaced := got.ID == m.Topics[0].ID; replaced != (state == objformat.Moment) {
+			t.Errorf("%s: the topic has the id %v", state, got.ID)
+		}
+	}
+}
+
+func TestADeletedTopicDoesNotReturnWithoutItsACLs(t *testing.T) {
+	img := savedMetadata{img: metadata.Empty()}.addTo(imageWithTopics("secret", metadata.TransactionTopic))
+	if got := slices.Sorted(img.Topics.Keys()); !slices.Equal(got, []string{metadata.TransactionTopic}) {
+		t.Errorf("the topics are %q", got)
+	}
+}
+
+func TestALinkStillOwnsTheSavedACLsAndConfigsThatItHasCopied(t *testing.T) {
+	withLink := func(l *metadata.Link) *metadata.Image {
+		b := metadata.NewBuilder(metadata.Empty())
+		b.PutLink("l", l)
+		return b.Build()
+	}
+	want := &metadata.Link{
+		Copied:       []auth.ACL{{Principal: "User:guest", Permission: auth.Allow}},
+		GroupConfigs: map[string]map[string]string{"g": {"share.auto.offset.reset": "earliest"}},
+	}
+	img := savedMetadata{img: withLink(want)}.addTo(withLink(&metadata.Link{}))
+	if got := img.Links["l"]; !reflect.DeepEqual(got, want) {
+		t.Errorf("the link is %+v", got)
 	}
 }
