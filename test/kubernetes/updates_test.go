@@ -43,12 +43,22 @@ func TestWrongValuesAreCorrected(t *testing.T) {
 	r.ready()
 	r.works()
 
-	r.must(upgrade + "--set settings.no-such-flag=1")
+	r.must(upgrade + "--set settings.no-such-flag=1,repair=unchecked")
 	r.eventually("kubectl get pod orders-chronik-3 | grep CrashLoopBackOff")
 	r.works()
 	r.must("helm rollback orders")
 	r.ready()
 	r.works()
+}
+
+// All pods read one file of settings, so each one that restarted would stay down.
+func TestAMisspeltSettingReachesNoPod(t *testing.T) {
+	r := newRelease(t)
+	r.must(install + "--set nodes=1")
+	r.ready()
+	r.refused(upgrade+"--set settings.num-partitons=3", "num-partitons", "nothing was changed")
+	r.refused("kubectl get configmap orders-chronik -o yaml | grep num-partitons")
+	r.must(upgrade + "--set settings.num-partitions=3")
 }
 
 // Argo CD renders the chart without the cluster, and runs the hook before each sync, the first one included.

@@ -22,6 +22,7 @@ type releaseChange struct {
 	domain    string  // the name of the headless Service, below which each pod has a name
 	shrinks   bool    // the chart has seen that there are more pods now
 	claims    []int32 // the new pods whose volumes exist already
+	settings  string  // the text of chronik.toml afterwards
 }
 
 func podCheck(o *options) *cobra.Command {
@@ -43,11 +44,15 @@ func podCheck(o *options) *cobra.Command {
 	f.StringVar(&c.namespace, "namespace", "", "the release's namespace")
 	f.StringVar(&c.set, "set", "", "the name of the StatefulSet")
 	f.StringVar(&c.domain, "domain", "", "the full name of the headless Service")
+	f.StringVar(&c.settings, "settings", "", "the text of chronik.toml afterwards")
 	f.StringVar(&advice, "advice", "", "the text that follows a refusal")
 	return cmd
 }
 
 func (c *releaseChange) check(cmd *cobra.Command, o *options) error {
+	if err := checkPodSettings(c.settings); err != nil {
+		return fmt.Errorf("no pod could start with the values settings and kafkaConfig: %w", err)
+	}
 	ctx := cmd.Context()
 	if !c.shrinks && !mayExist(ctx, c.domain) { // Argo CD runs this before the first start too
 		cmd.Println("no pod runs")

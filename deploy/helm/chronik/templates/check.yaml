@@ -6,6 +6,7 @@ so that one must not depend on what runs now.
 {{- $change := include "chronik.change" . | fromJson }}
 {{- $shrinks := lt (int .Values.nodes) (int $change.before) }}
 {{- $unseen := not $change.before }}
+{{- $settings := get (include (print .Template.BasePath "/config.yaml") . | fromYaml).data "chronik.toml" }}
 {{- $events := list "rollback" }}
 {{- if and (not $change.repair) (or $unseen $shrinks (and $change.running (or $change.restarts $change.claims))) }}
 {{- $events = prepend $events "upgrade" }}
@@ -42,6 +43,7 @@ spec:
             - --namespace={{ $.Release.Namespace }}
             - --set={{ $name }}
             - --domain={{ include "chronik.domain" $ }}
+            - {{ print "--settings=" $settings | toJson }}
             {{- if eq $event "rollback" }}
             - >-
               --advice=For a repair that can't wait, add --no-hooks. In any case Helm now takes this rollback
