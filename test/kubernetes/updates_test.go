@@ -140,3 +140,21 @@ func TestForgottenValuesDoNotOpenTheCluster(t *testing.T) {
 	r.refused("helm upgrade orders $CHART "+trial, "turn logins off", "--reuse-values")
 	r.refused(upgrade+trial+",tls.secretName=,listeners.default.protocol=sasl_plaintext", "turn TLS off")
 }
+
+func TestForgottenValuesDoNotOpenAClusterThatIsDown(t *testing.T) {
+	r := newRelease(t)
+	r.must(install + unscheduled + "--set nodes=1,tls.secretName=certs")
+	const forgetful = "helm upgrade orders $CHART --dry-run=server --set nodes=1"
+	r.refused(forgetful, "turn TLS off")
+	r.must(forgetful + ",repair=meant")
+}
+
+func TestForgottenValuesDoNotOpenAClusterWhoseVolumesGrow(t *testing.T) {
+	r := newRelease(t)
+	r.must(install + unscheduled + "--set nodes=1,tls.secretName=certs")
+	r.pretendRunning("1", "True")
+	r.must("kubectl delete statefulset orders-chronik --cascade=orphan")
+	const trial = "--dry-run=server --set nodes=1,persistence.size=500Gi"
+	r.refused("helm upgrade orders $CHART "+trial, "turn TLS off")
+	r.must(upgrade + trial)
+}

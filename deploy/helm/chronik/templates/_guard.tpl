@@ -38,12 +38,15 @@ Compares the values with what runs, and returns JSON. It finds nothing in helm t
   {{- $repairs = append $repairs $sum | uniq -}}
 {{- end -}}
 {{- $_ := set $change "repairs" $repairs -}}
-{{- with $set -}}
-  {{- $had := toJson (first .spec.template.spec.containers).env -}}
+{{- with (($set.spec).template | default (lookup "v1" "Pod" $namespace (print $name "-1"))).spec -}}
+  {{- $had := "" -}}
+  {{- range .containers }}{{ if eq .name "chronik" }}{{ $had = toJson .env }}{{ end }}{{ end -}}
   {{- $has := print (include "chronik.nodeEnv" $) (toJson $.Values.extraEnv) -}}
   {{- range $protection, $sign := dict "TLS" "CHRONIK_CERTS_DIR" "logins" "(?i)sasl_(ssl|plaintext)://" -}}
     {{- if and (regexMatch $sign $had) (not (regexMatch $sign $has)) }}{{ $_ := set $change "opens" $protection }}{{ end -}}
   {{- end -}}
+{{- end -}}
+{{- with $set -}}
   {{- $_ := set $change "size" (first .spec.volumeClaimTemplates).spec.resources.requests.storage -}}
   {{- $_ := set $change "restarts" (dig "metadata" "annotations" "checksum/pod" "" .spec.template | ne $checksum) -}}
 {{- end -}}
@@ -106,10 +109,10 @@ Repeat it when all pods are ready. This shows what they wait for:
 {{- end -}}
 {{- end -}}
 
-{{/* Without a ready pod, the upgrade may be the correction of a first install. */}}
+{{/* This holds without a ready pod too, because the volumes may have records. */}}
 {{- define "chronik.opens" -}}
 {{- $change := include "chronik.change" . | fromJson -}}
-{{- if and $change.opens $change.ready -}}
+{{- if $change.opens -}}
 This upgrade would turn {{ $change.opens }} off. To keep the earlier values, add --reuse-values or your file of values.
 {{- end -}}
 {{- end -}}
