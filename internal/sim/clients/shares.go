@@ -127,6 +127,9 @@ func (l *ShareLoad) administer(c *Client, group string) {
 // have ended their sessions.
 func (l *ShareLoad) Finish() {
 	w, within := l.w, l.w.Bound(3*checks.WritableWithin)
+	if w.Config.Store != nil {
+		within *= 4 // While each small object is downloaded, a member waits at all other nodes in turn.
+	}
 	if !w.Run(within, func() bool { return l.Unfinished() == "" }) {
 		w.Fail("the share group has not finished %v after healing: %s: %s", within, l.Unfinished(), w.Describe())
 	}
