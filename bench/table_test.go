@@ -48,7 +48,7 @@ func TestDurationOfARow(t *testing.T) {
 
 func TestTableWithoutKafka(t *testing.T) {
 	var out strings.Builder
-	writeTable(&out, rows[:1], map[string]results{rows[0].name: {ours: {round(1234567, 0.123)}}})
+	writeTable(&out, []row{line("produce", "1 KB, 6 partitions, full speed", "produce")}, map[string]results{"produce": {ours: {round(1234567, 0.123)}}})
 	if want := "| workload | Chronik |\n|---|---|\n| 1 KB, 6 partitions, full speed | 1,234,567 MB/s, p99 0.12 ms, 0.50 cores |\n"; out.String() != want {
 		t.Errorf("the table is\n%s\nwant\n%s", out.String(), want)
 	}
@@ -78,7 +78,7 @@ func TestWrittenBytesHaveAColumn(t *testing.T) {
 	run := func(each float64) [][]figure {
 		return [][]figure{{throughput(1e8, time.Second), {value: each, unit: writtenUnit}}}
 	}
-	writeTable(&out, rows[:1], map[string]results{rows[0].name: {ours: run(1.05), theirs: run(1.02)}})
+	writeTable(&out, []row{line("produce", "1 KB, 6 partitions, full speed", "produce")}, map[string]results{"produce": {ours: run(1.05), theirs: run(1.02)}})
 	if got := out.String(); !strings.Contains(got, "| written for each byte |\n") || !strings.HasSuffix(got, "| 100 MB/s | 1.00 | 1.05 / 1.02 |\n") {
 		t.Errorf("the table is\n%s", got)
 	}

@@ -34,8 +34,8 @@ func TestEveryTagIsDistinctAndDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if declared := regexp.MustCompile(`(?m)^\t\w+Tag .*=`).FindAll(source, -1); len(declared)+2 != len(pinned) {
-		t.Errorf("tags.go has %d tags, and this test %d: add the new one to pinned", len(declared), len(pinned)-2)
+	if declared := regexp.MustCompile(`(?m)^\t\w+Tag .*=`).FindAll(source, -1); len(declared)+3 != len(pinned) {
+		t.Errorf("tags.go has %d tags, and this test %d: add the new one to pinned", len(declared), len(pinned)-3)
 	}
 	page, err := os.ReadFile("../../../docs/internals/admin-protocol.md")
 	if err != nil {
