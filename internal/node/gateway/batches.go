@@ -2,9 +2,9 @@ package gateway
 
 import (
 	"encoding/binary"
+	"math"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
+	"github.com/chronik-go/chronik/internal/storage/notation"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
@@ -17,22 +17,38 @@ type batch struct {
 }
 
 // assign gives each record a partition: by its key as Java's producer does, or else keyless.
-func assign(records []*kgo.Record, partitions int, keyless int32) {
-	byKey := kgo.StickyKeyPartitioner(nil).ForTopic("")
+func assign(records []*notation.Message, partitions int, keyless int32) {
 	for _, r := range records {
 		switch {
 		case r.Partition != anyPartition:
 		case r.Key == nil:
 			r.Partition = keyless
 		default:
-			r.Partition = int32(byKey.Partition(r, partitions))
+			r.Partition = int32(murmur2(r.Key)&math.MaxInt32) % int32(partitions)
 		}
 	}
 }
 
+// murmur2 is Austin Appleby's MurmurHash2 with the seed of Kafka's producers.
+func murmur2(key []byte) uint32 {
+	const seed, factor = 0x9747b28c, 0x5bd1e995
+	hash := seed ^ uint32(len(key))
+	for ; len(key) >= 4; key = key[4:] {
+		word := binary.LittleEndian.Uint32(key) * factor
+		hash = hash*factor ^ (word^word>>24)*factor
+	}
+	if len(key) > 0 {
+		var rest [4]byte
+		copy(rest[:], key)
+		hash = (hash ^ binary.LittleEndian.Uint32(rest[:])) * factor
+	}
+	hash = (hash ^ hash>>13) * factor
+	return hash ^ hash>>15
+}
+
 // split puts records into batches of up to limit bytes. Only a batch of one record can be larger. Round n
 // has the nth batch of each partition.
-func split(records []*kgo.Record, limit int) (rounds [][]*batch) {
+func split(records []*notation.Message, limit int) (rounds [][]*batch) {
 	open, count := map[int32]*batch{}, map[int32]int{}
 	for i, r := range records {
 		if b := open[r.Partition]; b != nil {
@@ -55,7 +71,7 @@ func split(records []*kgo.Record, limit int) (rounds [][]*batch) {
 }
 
 // encodedSize returns the bytes that a record takes at a place in the batch that begins with first.
-func encodedSize(r, first *kgo.Record, place int) int {
+func encodedSize(r, first *notation.Message, place int) int {
 	varint := func(n int64) int {
 		var scratch [binary.MaxVarintLen64]byte
 		return binary.PutVarint(scratch[:], n)
@@ -70,7 +86,7 @@ func encodedSize(r, first *kgo.Record, place int) int {
 }
 
 // build encodes the batch.
-func (b *batch) build(records []*kgo.Record) (err error) {
+func (b *batch) build(records []*notation.Message) (err error) {
 	out := record.NewBuilder()
 	out.Grow(b.size)
 	var headers []record.RecordHeader

@@ -14,7 +14,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/chronik-go/chronik/internal/storage/notation"
 )
 
 // This file has the writes of Confluent's REST API v2, with Strimzi's headers, timestamps and text format.
@@ -67,7 +67,7 @@ func serveProduce(x *exchange) error {
 }
 
 // A format reads the next record of a body.
-type format func(*json.Decoder) (*kgo.Record, error)
+type format func(*json.Decoder) (*notation.Message, error)
 
 // formatOf returns the format of a content type. Version 1 has the same bodies.
 func formatOf(contentType string) (format, error) {
@@ -94,7 +94,7 @@ func embedded[T any](key, value func(T) []byte) format {
 		Key   string
 		Value []byte
 	}
-	return func(from *json.Decoder) (*kgo.Record, error) {
+	return func(from *json.Decoder) (*notation.Message, error) {
 		var given *struct {
 			Key, Value T
 			Partition  *int32
@@ -107,7 +107,7 @@ func embedded[T any](key, value func(T) []byte) format {
 		if given == nil {
 			return nil, errors.New("it is null")
 		}
-		r := &kgo.Record{Key: key(given.Key), Value: value(given.Value), Partition: anyPartition}
+		r := &notation.Message{Key: key(given.Key), Value: value(given.Value), Partition: anyPartition}
 		if given.Partition != nil {
 			if r.Partition = *given.Partition; r.Partition < 0 {
 				return nil, errors.New("its partition is negative")
@@ -117,7 +117,7 @@ func embedded[T any](key, value func(T) []byte) format {
 			r.Timestamp = time.UnixMilli(*given.Timestamp)
 		}
 		for _, h := range given.Headers {
-			r.Headers = append(r.Headers, kgo.RecordHeader(h))
+			r.Headers = append(r.Headers, notation.MessageHeader(h))
 		}
 		return r, nil
 	}

@@ -13,8 +13,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/chronik-go/chronik/internal/storage/notation"
 )
 
@@ -30,11 +28,11 @@ const (
 
 // input has the records of a write.
 type input struct {
-	records []*kgo.Record
+	records []*notation.Message
 	size    int // of their memory, in bytes
 }
 
-func (in *input) add(r *kgo.Record) error {
+func (in *input) add(r *notation.Message) error {
 	in.records = append(in.records, r)
 	in.size += recordCost + len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
@@ -87,7 +85,7 @@ func serveWrite(x *exchange) error {
 var credentials = []string{"Authorization", "Proxy-Authorization", "Cookie"}
 
 // commonFields returns the fields that the parameters give to all records of a request.
-func commonFields(query url.Values, header http.Header, now time.Time) (r kgo.Record, err error) {
+func commonFields(query url.Values, header http.Header, now time.Time) (r notation.Message, err error) {
 	if query.Has("key") {
 		r.Key = []byte(query.Get("key"))
 	}
@@ -107,7 +105,7 @@ func commonFields(query url.Values, header http.Header, now time.Time) (r kgo.Re
 		if !ok {
 			return r, malformed("header=%.40s is not of the form NAME:VALUE", text)
 		}
-		r.Headers = append(r.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
+		r.Headers = append(r.Headers, notation.MessageHeader{Key: name, Value: []byte(value)})
 	}
 	kept := map[string]bool{}
 	for _, name := range query["keep"] {
@@ -120,24 +118,24 @@ func commonFields(query url.Values, header http.Header, now time.Time) (r kgo.Re
 		}
 		kept[canonical] = true
 		for _, value := range header[canonical] {
-			r.Headers = append(r.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
+			r.Headers = append(r.Headers, notation.MessageHeader{Key: name, Value: []byte(value)})
 		}
 	}
 	return r, nil
 }
 
 // inputs has the readers of bodies, by the parameter input.
-var inputs = map[string]func(in *input, body []byte, common kgo.Record) error{
+var inputs = map[string]func(in *input, body []byte, common notation.Message) error{
 	"value": (*input).readValue, "lines": (*input).readLines, "json": (*input).readJSON,
 }
 
-func (in *input) readValue(body []byte, common kgo.Record) error {
+func (in *input) readValue(body []byte, common notation.Message) error {
 	common.Value = body
 	return in.add(&common)
 }
 
 // readLines makes a value of each line that is not empty.
-func (in *input) readLines(body []byte, common kgo.Record) error {
+func (in *input) readLines(body []byte, common notation.Message) error {
 	for line := range bytes.Lines(withoutBOM(body)) {
 		line = bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))
 		if len(line) == 0 {
@@ -152,7 +150,7 @@ func (in *input) readLines(body []byte, common kgo.Record) error {
 
 // readJSON reads records as chronik consume -o json prints them. As in chronik produce, the partitions
 // that they came from do not count.
-func (in *input) readJSON(body []byte, common kgo.Record) error {
+func (in *input) readJSON(body []byte, common notation.Message) error {
 	if !utf8.Valid(body) { // Package json would replace the bytes.
 		return malformed("the body is not UTF-8: give other bytes as key_base64 and value_base64")
 	}

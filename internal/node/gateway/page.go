@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/chronik-go/chronik/internal/storage/notation"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
@@ -98,9 +96,9 @@ func eachRecord(ctx context.Context, h record.Header, batch []byte, from int64, 
 
 // shown returns a record as clients see it. It is valid as long as r.
 func shown(topic string, index int32, offset int64, r record.Record) notation.Record {
-	full := kgo.Record{Topic: topic, Partition: index, Offset: offset, Timestamp: time.UnixMilli(r.Timestamp), Key: r.Key, Value: r.Value}
+	full := notation.Message{Topic: topic, Partition: index, Offset: offset, Timestamp: time.UnixMilli(r.Timestamp), Key: r.Key, Value: r.Value}
 	for _, h := range r.Headers {
-		full.Headers = append(full.Headers, kgo.RecordHeader{Key: string(h.Key), Value: h.Value})
+		full.Headers = append(full.Headers, notation.MessageHeader{Key: string(h.Key), Value: h.Value})
 	}
 	return notation.NewRecord(&full)
 }

@@ -6,8 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/storage/notation"
 )
 
 // writeTimeout bounds the time in which the batches of a request are sent and committed.
@@ -81,7 +82,7 @@ func (w *writing) ledPartition() int32 {
 
 // prepare builds the batches, and fails the records that the topic would refuse. Otherwise a client that
 // repeats a request with one bad record would write those for the other partitions again and again.
-func (w *writing) prepare(records []*kgo.Record) ([][]*batch, error) {
+func (w *writing) prepare(records []*notation.Message) ([][]*batch, error) {
 	rules := w.x.g.cfg.Topics
 	limit := rules.MaxBatchBytes(w.topic.Topic)
 	rounds := split(records, limit)

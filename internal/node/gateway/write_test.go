@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/storage/notation"
 )
 
 func TestOnly200And504LeaveChanges(t *testing.T) {
@@ -43,11 +44,11 @@ func TestOnly200And504LeaveChanges(t *testing.T) {
 }
 
 func TestBatchesHaveTheirPredictedSizesAndKeepTheOrder(t *testing.T) {
-	var records []*kgo.Record
+	var records []*notation.Message
 	for i := range 2000 {
-		records = append(records, &kgo.Record{
+		records = append(records, &notation.Message{
 			Partition: int32(i % 3), Value: make([]byte, i%150), Timestamp: time.UnixMilli(int64(i * i % 100_003)),
-			Headers: slices.Repeat([]kgo.RecordHeader{{Key: "h"}}, i%4),
+			Headers: slices.Repeat([]notation.MessageHeader{{Key: "h"}}, i%4),
 		})
 	}
 	const limit = 9000

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
-
-	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // Record is a record for programs, and for chronik produce --input json, which writes it again as
@@ -34,7 +32,25 @@ type Header struct {
 	Bytes     []byte  `json:"value_base64,omitempty"`
 }
 
-func NewRecord(r *kgo.Record) Record {
+// Message is a record with its place, as bytes. It is no type of a client library, which programs that
+// embed a node shall not need.
+type Message struct {
+	Topic      string
+	Partition  int32
+	Offset     int64
+	Timestamp  time.Time
+	Key, Value []byte // nil is null
+	Headers    []MessageHeader
+}
+
+// MessageHeader is a header of a Message.
+type MessageHeader struct {
+	Key   string
+	Value []byte
+}
+
+// NewRecord returns the form of a message in JSON.
+func NewRecord(r *Message) Record {
 	j := Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: Stamp{r.Timestamp.UTC()}}
 	j.Key, j.KeyBytes = textOf(r.Key)
 	j.Value, j.Bytes = textOf(r.Value)
@@ -107,17 +123,17 @@ func (g *given) UnmarshalJSON(b []byte) error {
 }
 
 // ToProduce returns the record to produce.
-func (in *RecordInput) ToProduce() (*kgo.Record, error) {
+func (in *RecordInput) ToProduce() (*Message, error) {
 	if !in.Value.there && in.Bytes == nil {
 		return nil, errors.New(`it has no value: write "value":null for a tombstone`)
 	}
-	r := &kgo.Record{Partition: in.Partition, Timestamp: in.Timestamp.Time, Key: original(in.Key, in.KeyBytes), Value: original(in.Value.text, in.Bytes)}
+	r := &Message{Partition: in.Partition, Timestamp: in.Timestamp.Time, Key: original(in.Key, in.KeyBytes), Value: original(in.Value.text, in.Bytes)}
 	for _, h := range in.Headers {
 		name := h.Name
 		if h.NameBytes != nil {
 			name = string(h.NameBytes)
 		}
-		r.Headers = append(r.Headers, kgo.RecordHeader{Key: name, Value: original(h.Value, h.Bytes)})
+		r.Headers = append(r.Headers, MessageHeader{Key: name, Value: original(h.Value, h.Bytes)})
 	}
 	return r, nil
 }

@@ -1,6 +1,10 @@
 package client
 
-import "github.com/chronik-go/chronik/internal/storage/notation"
+import (
+	"github.com/chronik-go/chronik/internal/storage/notation"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
 
 // The tools write records and positions as package notation describes them.
 type (
@@ -17,7 +21,28 @@ const PositionHelp = notation.PositionHelp
 
 // These functions make the types above, and read times.
 var (
-	NewRecord     = notation.NewRecord
 	ParsePosition = notation.ParsePosition
 	ParseTime     = notation.ParseTime
 )
+
+// NewRecord returns the form of a record in JSON.
+func NewRecord(r *kgo.Record) Record {
+	m := notation.Message{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp, Key: r.Key, Value: r.Value}
+	for _, h := range r.Headers {
+		m.Headers = append(m.Headers, notation.MessageHeader(h))
+	}
+	return notation.NewRecord(&m)
+}
+
+// ToProduce is RecordInput.ToProduce for the client.
+func ToProduce(in *RecordInput) (*kgo.Record, error) {
+	m, err := in.ToProduce()
+	if err != nil {
+		return nil, err
+	}
+	r := &kgo.Record{Partition: m.Partition, Timestamp: m.Timestamp, Key: m.Key, Value: m.Value}
+	for _, h := range m.Headers {
+		r.Headers = append(r.Headers, kgo.RecordHeader(h))
+	}
+	return r, nil
+}

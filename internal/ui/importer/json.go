@@ -137,7 +137,7 @@ func printed(raw json.RawMessage) (*kgo.Record, error) {
 	in.DisallowUnknownFields() // a misspelt "value" must not become a tombstone
 	err := in.Decode(&own)
 	if err == nil {
-		return own.ToProduce()
+		return client.ToProduce(&own)
 	}
 	if k, ok := asKcat(raw); ok {
 		return k.record()
