@@ -2,6 +2,7 @@ package survive
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"strconv"
 	"strings"
@@ -34,7 +35,7 @@ func (ordered) setUp(c *cluster) {
 func (ordered) work(ctx context.Context, c *cluster, l *ledger) {
 	var worker sync.WaitGroup
 	defer worker.Wait()
-	worker.Go(func() { workOnBills(ctx, c, l.note) })
+	worker.Go(func() { workOnBills(ctx, c, 3*pace, l.note) })
 	cl := c.client(ctx)
 	for n := 0; pause(ctx, 2*pace); n++ {
 		_ = produce(ctx, cl, "bills", strconv.Itoa(n%orderedKeys), fmt.Sprint(l.run, n)) // The check takes the jobs from their topic.
@@ -42,7 +43,7 @@ func (ordered) work(ctx context.Context, c *cluster, l *ledger) {
 }
 
 // workOnBills writes a receipt for each job. It lets some fail once, which later jobs must not overtake.
-func workOnBills(ctx context.Context, c *cluster, done func(id string)) {
+func workOnBills(ctx context.Context, c *cluster, each time.Duration, done func(id string)) {
 	cl := c.client(ctx, kgo.ShareGroup("billing"), kgo.ConsumeTopics("bills"), kgo.ProducerLinger(0))
 	last := map[string]int64{}
 	for ctx.Err() == nil {
@@ -52,7 +53,7 @@ func workOnBills(ctx context.Context, c *cluster, done func(id string)) {
 				c.t.Errorf("job %s at offset %d comes before its time, or after offset %d of its key", id, job.Offset, last[key])
 			}
 			last[key] = job.Offset
-			if strings.HasSuffix(id, "7") && job.DeliveryCount() == 1 || !pause(ctx, 3*pace) || produce(ctx, cl, "receipts", id, "done") != nil {
+			if strings.HasSuffix(id, "7") && job.DeliveryCount() == 1 || !pause(ctx, each) || produce(ctx, cl, "receipts", id, "done") != nil {
 				job.Ack(kgo.AckRelease)
 				return
 			}
@@ -60,6 +61,19 @@ func workOnBills(ctx context.Context, c *cluster, done func(id string)) {
 			done(id)
 		})
 	}
+}
+
+// awaitPosition waits until a standby knows of finished jobs. The positions that a link installs first
+// may end before them, because the mirror is still empty.
+func (ordered) awaitPosition(c *cluster) {
+	c.until(func() error {
+		var groups []struct{ Partitions []struct{ End, Lag int64 } }
+		c.must(json.Unmarshal([]byte(c.run("group describe billing -o json")), &groups))
+		if at := groups[0].Partitions; len(at) == 0 || at[0].Lag < 0 || at[0].End-at[0].Lag < 10 {
+			return fmt.Errorf("too few jobs count as finished: %+v", at)
+		}
+		return nil
+	})
 }
 
 func (ordered) check(c *cluster, l *ledger, p promise) {
@@ -72,7 +86,7 @@ func (ordered) check(c *cluster, l *ledger, p promise) {
 	var worker sync.WaitGroup
 	defer worker.Wait()
 	defer cancel()
-	worker.Go(func() { workOnBills(ctx, c, func(string) {}) })
+	worker.Go(func() { workOnBills(ctx, c, 0, func(string) {}) })
 	c.until(func() error {
 		if out := c.run("group describe billing"); !strings.Contains(out, "lag 1\nwaiting: 1 for their time") {
 			return fmt.Errorf("other jobs than the one for next month are left:\n%s", out)

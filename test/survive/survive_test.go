@@ -39,6 +39,7 @@ func TestAFailoverAndTheReturn(t *testing.T) {
 	copied := time.Now()
 	standby.link("main", main)
 	standby.awaitCopy("main", main, time.Now())
+	ordered{}.awaitPosition(standby)
 	// With this rate the mirrors fall behind, each by another distance.
 	standby.link("main", main, "--rate", "20KB")
 	for range 2 {

@@ -64,6 +64,9 @@ func (w *Model) equalReplicas(t *metadata.Topic, p *metadata.Partition) bool {
 		if !ok || !ok2 || v.Group() != p.Group || v.ReplicaID() != r.ID || len(v.Damage()) > 0 || raft.Fenced() {
 			return false
 		}
+		if raft.Status().LeaderNode < 0 && !w.AnyRuined() {
+			return false // It can't be read during an election.
+		}
 		if first == nil {
 			first, applied = v, raft.AppliedIndex()
 			continue
