@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"hash/crc64"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -72,6 +73,17 @@ func (c *source) shareStarts(
 	resp, err := ask[*kmsg.DescribeShareGroupOffsetsResponse](ctx, c, addr, req)
 	if err != nil {
 		return nil, err
+	}
+	// Tags refer to the connection's buffer, which the next answer overwrites while this reading waits.
+	for _, g := range resp.Groups {
+		for _, t := range g.Topics {
+			for i := range t.Partitions {
+				tags := &t.Partitions[i].UnknownTags
+				if jobs, ok := adminapi.Bytes(tags, adminapi.JobsTag); ok {
+					tags.Set(adminapi.JobsTag, slices.Clone(jobs))
+				}
+			}
+		}
 	}
 	return resp.Groups, nil
 }

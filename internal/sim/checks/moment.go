@@ -160,7 +160,8 @@ func (m *moment) readShares(p *Partition, saved *objformat.Saved) {
 		case r == nil || r.rejects > 0:
 		case at < progress.Start:
 			// A group also passes records that are exhausted or compacted away, and a late ack of them succeeds.
-			if !r.dead && !r.lettered && p.Compacted == nil {
+			lastAttempt := r.hold != nil && r.hold.count >= r.hold.by.s.Limit // Nobody may have seen it dead.
+			if !lastAttempt && !r.dead && !r.lettered && p.Compacted == nil {
 				m.has(r.acceptSent, "the acceptance of offset ", at, " of ", p)
 			}
 		default:
