@@ -169,3 +169,11 @@ func TestASurvivorFollowsItsLastLeaderOnlyIfTheMajorityIsGone(t *testing.T) {
 		})
 	}
 }
+
+// In this run a recovery commits the survivor's last list, whose pages a later leader has swept.
+func TestASurvivorsUncommittedListHidesNoRecords(t *testing.T) {
+	long.Test(t)
+	if r := Run(Options{Seed: 666, Recover: true}); r.Violation != "" {
+		t.Fatal(r.Violation)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
 
 // divergenceGap is by how many versions a list passes the newest list of a history that diverged.
@@ -92,10 +93,19 @@ func (j *job) checkHistory(ctx context.Context) error {
 
 // closeGap replaces next by the newest list in the bucket, if that has records which neither next nor
 // the replica's files have. A survivor lacks them if it got its files before the list that they follow.
+// It also lacks them if next was never committed before the recovery, and a later leader has swept its pages.
 func (j *job) closeGap(ctx context.Context, next *objformat.List) error {
 	localStart := j.t.LocalStart()
-	if localStart <= max(next.End, j.p.LogStart()) {
+	if localStart <= j.p.LogStart() {
 		return nil
+	}
+	needed := next.End + 1 // the end from which another list is better
+	if localStart <= next.End {
+		err := j.view(ctx, next).Each(func(objformat.Object) error { return nil })
+		if !errors.Is(err, objstore.ErrMissing) && !errors.Is(err, objformat.ErrDamaged) {
+			return err
+		}
+		needed = localStart
 	}
 	newest, _, err := objformat.NewestList(ctx, j.s.store, j.t.Folder())
 	if err != nil {
@@ -103,7 +113,7 @@ func (j *job) closeGap(ctx context.Context, next *objformat.List) error {
 	}
 	// The records from this offset on were written after the list, and may not be the listed ones.
 	_, shared, err := j.p.EpochEnd(ctx, -1, int32(newest.Term))
-	if err != nil || !newest.List.Serves() || newest.List.End <= next.End || newest.List.End > shared {
+	if err != nil || !newest.List.Serves() || newest.List.End < needed || newest.List.End > shared {
 		return err
 	}
 	*next = newest.List
