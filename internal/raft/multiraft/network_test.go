@@ -161,7 +161,8 @@ func TestStalledDiskHandsLeadershipOver(t *testing.T) {
 	})
 	c.propose(next, "after")
 	release()
-	if err := <-done; err != nil && !errors.Is(err, ErrNotLeader) {
+	// The outcome is unknown if the disk has hung for an election timeout after the hand-over (rule 27).
+	if err := <-done; errors.Is(err, context.DeadlineExceeded) || err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUnknownOutcome) {
 		t.Fatalf("the proposal that met the stall: %v", err)
 	}
 	for id, n := range c.nodes {
