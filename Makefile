@@ -205,6 +205,11 @@ release-check-prepare: ## install the programs that it needs
 bench: ## beside Apache Kafka (needs Java 17 and Maven) and NATS: a table in Markdown; ROWS=name,name ROUNDS= DURATION= WARMUP= DIR= in MINUTES at most, or BENCH="flags workload"
 	$(GO) run ./bench $(if $(BENCH),$(BENCH),$(if $(ROWS),-rows $(ROWS)) $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(DURATION),-duration $(DURATION)) $(if $(WARMUP),-warm-up $(WARMUP)) $(if $(DIR),-dir $(DIR)) -limit $(MINUTES)m compare)
 
+bench-endurance: RATE = 4000
+bench-endurance: ## 50 producers over TLS at RATE records a second for MINUTES, while retention deletes and a group falls behind; DIR=
+	$(GO) run ./bench -tls -producers 50 -waiting 20000 -batch-bytes 16384 -linger 5ms -partitions 100 -groups 2 -members 4 \
+	  -rate $(RATE) -duration $(MINUTES)m $(if $(DIR),-dir $(DIR)) endure
+
 TLS_ROWS = produce,consume,latency,logins
 bench-tls: ## the same over TLS, and 1,000 new connections that log in by SCRAM; ROWS= ROUNDS= DIR= MINUTES=
 	$(GO) run ./bench -tls -connections 1000 -rows $(if $(ROWS),$(ROWS),$(TLS_ROWS)) $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(DIR),-dir $(DIR)) -limit $(MINUTES)m compare

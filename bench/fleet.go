@@ -24,11 +24,46 @@ type fleet struct {
 
 	written, read atomic.Int64 // records; each group reads all
 	delays        atomic.Pointer[distribution]
+	straggler     *straggler // the last group, which then counts in neither read nor delays; may be nil
+}
+
+// straggler is a group that may fall behind.
+type straggler struct {
+	paused atomic.Bool
+	read   atomic.Int64 // records
+}
+
+// take counts the records of a poll, once the group is not paused.
+func (s *straggler) take(ctx context.Context, fetches kgo.Fetches) {
+	for s.paused.Load() && ctx.Err() == nil {
+		time.Sleep(100 * time.Millisecond)
+	}
+	s.read.Add(int64(fetches.NumRecords()))
 }
 
 // runFleet measures the fleet at -rate records a second, or at full speed if that is 0.
-func (b *bench) runFleet(ctx context.Context) (err error) {
+func (b *bench) runFleet(ctx context.Context) error {
 	f := &fleet{bench: b}
+	return f.assemble(ctx, func(ctx context.Context) error {
+		m, err := b.measure(func(d time.Duration, delays *distribution) (int64, error) { return f.run(ctx, d, delays) })
+		if err == nil {
+			f.describe(m)
+		}
+		return err
+	})
+}
+
+// punctual returns how many groups read along all the time.
+func (f *fleet) punctual() int {
+	if f.straggler != nil {
+		return f.groups - 1
+	}
+	return f.groups
+}
+
+// assemble makes the topic and the clients, calls work once the groups are complete, and ends the clients.
+func (f *fleet) assemble(ctx context.Context, work func(context.Context) error) (err error) {
+	b := f.bench
 	if f.topic, err = b.topic(ctx, b.partitions); err != nil {
 		return err
 	}
@@ -48,18 +83,18 @@ func (b *bench) runFleet(ctx context.Context) (err error) {
 	for i := range b.groups {
 		group := fmt.Sprint(f.topic, "-", i)
 		groups = append(groups, group)
+		take := f.take
+		if i == f.punctual() {
+			take = f.straggler.take
+		}
 		for range b.perGroup {
-			readers.Go(func() { f.fail(f.readAlong(ctx, group)) })
+			readers.Go(func() { f.fail(f.readAlong(ctx, group, take)) })
 		}
 	}
 	if err := f.await(ctx, "the groups' members", func() bool { return f.assembled(ctx, groups) }); err != nil {
 		return err
 	}
-	m, err := b.measure(func(d time.Duration, delays *distribution) (int64, error) { return f.run(ctx, d, delays) })
-	if err == nil {
-		f.describe(m)
-	}
-	return err
+	return work(ctx)
 }
 
 func (f *fleet) await(ctx context.Context, what string, done func() bool) error {
@@ -81,8 +116,8 @@ func (f *fleet) assembled(ctx context.Context, groups []string) bool {
 	return true
 }
 
-// readAlong is a member of a group. At full speed it times only a sample, because it shares the cores.
-func (f *fleet) readAlong(ctx context.Context, group string) error {
+// readAlong is a member of a group.
+func (f *fleet) readAlong(ctx context.Context, group string, take func(context.Context, kgo.Fetches)) error {
 	cl, err := f.client(kgo.ConsumerGroup(group), kgo.ConsumeTopics(f.topic), kgo.Balancers(kgo.RangeBalancer()), kgo.FetchMaxWait(500*time.Millisecond))
 	if err != nil {
 		return err
@@ -93,14 +128,20 @@ func (f *fleet) readAlong(ctx context.Context, group string) error {
 		if err := fetches.Err(); err != nil {
 			return err
 		}
-		now := time.Now()
-		for r := range fetches.RecordsAll() {
-			if f.rate > 0 || r.Offset%16 == 0 {
-				f.delays.Load().add(now.Sub(time.Unix(0, int64(binary.BigEndian.Uint64(r.Key)))))
-			}
-		}
-		f.read.Add(int64(fetches.NumRecords()))
+		take(ctx, fetches)
 	}
+}
+
+// take counts and times the records of a poll. At full speed it times only a sample, because it shares
+// the cores.
+func (f *fleet) take(_ context.Context, fetches kgo.Fetches) {
+	now := time.Now()
+	for r := range fetches.RecordsAll() {
+		if f.rate > 0 || r.Offset%16 == 0 {
+			f.delays.Load().add(now.Sub(time.Unix(0, int64(binary.BigEndian.Uint64(r.Key)))))
+		}
+	}
+	f.read.Add(int64(fetches.NumRecords()))
 }
 
 // run writes for some time, waits until all groups have read everything, and returns the number of records.
@@ -112,7 +153,7 @@ func (f *fleet) run(ctx context.Context, d time.Duration, delays *distribution) 
 		writing.Go(func() { f.write(ctx, cl, end) })
 	}
 	writing.Wait()
-	err := f.await(ctx, "the last records", func() bool { return f.read.Load() >= f.written.Load()*int64(f.groups) })
+	err := f.await(ctx, "the last records", func() bool { return f.read.Load() >= f.written.Load()*int64(f.punctual()) })
 	return f.written.Load() - before, err
 }
 
@@ -144,10 +185,10 @@ func (f *fleet) describe(m measured) {
 	bytes := m.done * int64(f.size)
 	each := figure{value: float64(m.servers.Written) / float64(bytes*int64(f.replication)), unit: writtenUnit, less: true}
 	speed, busy := throughput(bytes, m.elapsed), cores(m.cpu, m.elapsed)
-	figures := []figure{speed, p99(m.latency), cpuPerMB(m.cpu, bytes), each}
+	figures := []figure{speed, p99(m.latency), cpuPerMB(m.cpu, bytes), m.diskWrites(), each}
 	if f.rate > 0 {
-		figures = []figure{p50(m.latency), p99(m.latency), busy.asMain()}
+		figures = []figure{p50(m.latency), p99(m.latency), busy.asMain(), m.diskWrites()}
 	}
-	f.report(fmt.Sprintf("fleet (%d producers, %d groups, %s): %.1f MB/s, to the consumers %v; servers: %.2f written for each byte, %.1f cpu-ms/MB, %.2f cores",
-		f.producers, f.groups, f.params(), speed.value, m.latency, each.value, cpuPerMB(m.cpu, bytes).value, busy.value), figures...)
+	f.report(fmt.Sprintf("fleet (%d producers, %d groups, %s): %.1f MB/s, to the consumers %v; servers: %.2f written for each byte, %.1f cpu-ms/MB, %.2f cores, %.0f disk writes/s",
+		f.producers, f.groups, f.params(), speed.value, m.latency, each.value, cpuPerMB(m.cpu, bytes).value, busy.value, m.diskWrites().value), figures...)
 }

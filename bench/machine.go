@@ -85,6 +85,21 @@ func memoryInfo(name string) int64 {
 	return kb << 10
 }
 
+// diskWrites returns how many writes all disks of the machine have completed, 0 where Linux does not
+// tell. Partitions and mapped devices have no link named device, so nothing is counted twice.
+func diskWrites() (total int64) {
+	const completedWrites = 4 // Linux's Documentation/block/stat.rst
+	disks, _ := filepath.Glob("/sys/block/*/device")
+	for _, disk := range disks {
+		text, _ := os.ReadFile(filepath.Join(filepath.Dir(disk), "stat"))
+		if fields := strings.Fields(string(text)); len(fields) > completedWrites {
+			n, _ := strconv.ParseInt(fields[completedWrites], 10, 64)
+			total += n
+		}
+	}
+	return total
+}
+
 // cache fills free memory with the pages of a sparse file, as a server's memory is after a while. A
 // virtual machine may give free pages back to its host, and then the process that needs one next
 // pays for getting it again.

@@ -61,6 +61,8 @@ var workloads = []struct {
 	{"produce", "throughput with acks=all, for -duration", (*bench).produce},
 	{"latency", "time until a record is acknowledged, at -rate records a second", (*bench).latency},
 	{"keyed", "-producers producers with keys, and -groups groups of -members that read along; -rate 0 is full speed", (*bench).runFleet},
+	{"endure", "the same while retention deletes and a group falls behind, with a line for each 30th of -duration", (*bench).endure},
+	{"perf-test", "throughput of Kafka's kafka-producer-perf-test at its defaults; needs Java and Maven", (*bench).perfTest},
 	{"e2e", "time from produce to consume, at -rate records a second", (*bench).endToEnd},
 	{"consume", "throughput of reading the records produced at full speed during -duration", (*bench).consume},
 	{"behind", "throughput of reading the first -preload MB while a producer appends at full speed", (*bench).behind},
@@ -331,6 +333,11 @@ type measured struct {
 	latency      *distribution
 	cpu, elapsed time.Duration
 	servers      harness.Usage
+	writes       int64 // see diskWrites
+}
+
+func (m measured) diskWrites() figure {
+	return figure{value: float64(m.writes) / m.elapsed.Seconds(), unit: "disk writes/s", less: true}
 }
 
 // measure has run work for -duration, after a short warm-up that does not count.
@@ -339,10 +346,12 @@ func (b *bench) measure(run func(time.Duration, *distribution) (done int64, err 
 		return m, err
 	}
 	m.latency = &distribution{}
+	writesBefore := diskWrites()
 	m.cpu, m.elapsed, m.servers, err = b.usage(func() (err error) {
 		m.done, err = run(b.duration, m.latency)
 		return err
 	})
+	m.writes = diskWrites() - writesBefore
 	return m, err
 }
 

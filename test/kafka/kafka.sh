@@ -90,7 +90,7 @@ broker() { # broker DIR I, does not return
 }
 
 case ${1:-} in
-tool) shift; jvm "$@"; exit ;;
+tool) shift; exec java -Dorg.slf4j.simpleLogger.defaultLogLevel=error -cp "$jars/*" "$@" ;; # so that a signal reaches it
 prepare) prepare "$2"; echo "$version"; exit ;;
 broker) broker "$2" "$3" ;;
 with) shift ;;

@@ -1,0 +1,67 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+)
+
+// An endurance run has so many periods. The others are counted in periods too.
+const (
+	periods     = 30
+	retainedFor = 7
+	pauseBegins = 12
+	pausedFor   = 5
+)
+
+// endure runs the fleet for -duration while retention deletes. Its last group stops reading for a
+// sixth of that time, and then catches up. Each period gets a line, in which drift would show.
+func (b *bench) endure(ctx context.Context) error {
+	if b.groups < 2 {
+		return errors.New("needs two -groups or more, because one of them falls behind")
+	}
+	period := b.duration / periods
+	usual := b.topicConfigs
+	defer func() { b.topicConfigs = usual }()
+	b.topicConfigs = map[string]*string{
+		"retention.ms": new(fmt.Sprint(retainedFor * period.Milliseconds())),
+		"segment.ms":   new(fmt.Sprint(period.Milliseconds())),
+	}
+	maps.Copy(b.topicConfigs, usual)
+	f := &fleet{bench: b, straggler: &straggler{}}
+	return f.assemble(ctx, func(ctx context.Context) error {
+		for i := range periods {
+			f.straggler.paused.Store(i >= pauseBegins && i < pauseBegins+pausedFor)
+			if err := f.runPeriod(ctx, i+1, period); err != nil {
+				return err
+			}
+		}
+		return f.await(ctx, "the group that fell behind", func() bool { return f.straggler.read.Load() >= f.written.Load() })
+	})
+}
+
+func (f *fleet) runPeriod(ctx context.Context, number int, d time.Duration) error {
+	var records int64
+	delays := &distribution{}
+	cpu, elapsed, servers, err := f.usage(func() (err error) {
+		records, err = f.run(ctx, d, delays)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	starts, err := kadm.NewClient(f.writers[0]).ListStartOffsets(ctx, f.topic)
+	if err != nil {
+		return err
+	}
+	var deleted int64
+	starts.Each(func(start kadm.ListedOffset) { deleted += start.Offset })
+	f.printf("period %d of %d: %.1f MB/s, to the consumers %v; records: %d behind, %d deleted; servers: %.2f cores, RSS %.0f MB in all",
+		number, periods, throughput(records*int64(f.size), elapsed).value, delays, f.written.Load()-f.straggler.read.Load(), deleted,
+		cores(cpu, elapsed).value, mb(servers.RSS))
+	return nil
+}
