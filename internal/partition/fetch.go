@@ -68,6 +68,9 @@ type EpochEnd struct {
 // the new leader. So the caller must call Confirm before it reports such an *OffsetOutOfRangeError
 // to a client.
 func (p *Partition) Fetch(req FetchRequest) (res FetchResult, err error) {
+	if req.Follower {
+		p.upkeep.polls.note()
+	}
 	for {
 		if res, err = p.mirror.fetch(req); !errors.Is(err, errCopied) {
 			return res, err
@@ -135,9 +138,12 @@ func (p *Partition) fetch(req FetchRequest) (FetchResult, error) {
 	}
 	var span *segment.Span
 	if req.Span {
-		span = &res.Span
+		span = new(segment.Span) // A pointer into res would put that on the heap, also for idle partitions.
 	}
 	records, next, err := p.health.Read(segment.Request{Offset: req.Offset, Limit: end, MaxBytes: req.MaxBytes, Exact: req.Exact, Buf: req.Buf, Span: span})
+	if span != nil {
+		res.Span = *span
+	}
 	if err == nil && req.Committed && next > req.Offset && p.lastAbort.Load() > req.Offset {
 		err = p.store.With(func(l *segment.Log) (err error) {
 			res.Aborted, err = l.Aborted(req.Offset, next)

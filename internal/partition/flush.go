@@ -17,6 +17,7 @@ type upkeep struct {
 	unwritten atomic.Int64 // bytes appended since the kernel was asked to write
 	// readAt is Partition.Written at the last fetch of records, 0 if there was none.
 	readAt atomic.Int64
+	polls  followerPolls
 	// durable is a flush whose checkpoint is durable, and whose old files have yet to be removed.
 	durable          atomic.Pointer[store.Flushed]
 	savedIndex       atomic.Int64 // raft index of a durable checkpoint
@@ -188,7 +189,7 @@ func (u *upkeep) stopIfFailed(l *segment.Log) {
 //
 //  1. Stop the node if the segments have failed. Give them the topic's present configuration.
 //  2. If the topic is compacted, close an old active segment, and see askCleaned.
-//  3. Note which producers are quiet.
+//  3. Note which producers and consumers are quiet.
 //  4. If this replica leads, propose a later log start if retention asks for it.
 //  5. Remove the files below the log start, and a full copy that entries had overtaken before it
 //     was complete. On a full disk, also remove the part of a file that lies below the log start.
@@ -208,6 +209,7 @@ func (u *upkeep) maintain() {
 		u.askCleaned(now)
 	}
 	p.aging.noteQuiet()
+	u.polls.age()
 	p.server.Tidy(now)
 	if p.leading.Load() != 0 && !p.health.Diverged() { // wrong records have wrong times
 		if due := u.retentionAt.Add(p.m.cfg.Limits.RetentionInterval); !now.Before(due) {

@@ -21,6 +21,7 @@ func (r *Replica) handle(ev *event) {
 	case evMessage:
 		r.receive(ev)
 	case evLocal:
+		r.noteWritten(ev.local)
 		r.stepAll(ev.local)
 	case evApplied:
 		r.stepAll(ev.local)
@@ -34,6 +35,7 @@ func (r *Replica) handle(ev *event) {
 		r.setRaftApplied(ev.index)
 		r.reads.applied(r.applied.Load())
 	case evConf:
+		r.hurryNotices()
 		r.applyConf(ev.entry)
 	case evPropose:
 		r.queue = append(r.queue, ev.prop)
@@ -95,6 +97,7 @@ func (r *Replica) receiveRaft(m raftpb.Message, from Peer) {
 		r.snapshotOffered(m, from)
 	case raftpb.MsgAppResp, raftpb.MsgHeartbeatResp:
 		r.lead.HeardFollower(m.From, r.confs.last().Voters)
+		r.heardReaders(&m)
 		r.caching.answered(r, m)
 		r.recordContact(m)
 	case raftpb.MsgVoteResp, raftpb.MsgPreVoteResp:
@@ -281,6 +284,7 @@ func (r *Replica) ready(rd raft.Ready) {
 		case raft.LocalAppendThread:
 			r.tellCommit(m.Responses)
 			r.caching.tell(r, m.Responses)
+			r.tellUnread(m.Responses)
 			if len(afterSync) > 0 {
 				m.Responses = slices.Concat(afterSync, m.Responses)
 			}
@@ -338,6 +342,7 @@ func (r *Replica) updateView() {
 func (r *Replica) tick(logStalled bool) {
 	r.tickCount++
 	r.expireOutcomes()
+	r.sendHeldNotices()
 	if r.leadershipTick(logStalled); r.sleep.asleep {
 		return
 	}

@@ -54,7 +54,10 @@ type listSM struct {
 	stageDone func(error)
 	received  []transport.Envelope
 	closed    bool
+	unread    bool
 }
+
+func (s *listSM) Unread() bool { return s.unread }
 
 func (s *listSM) Prepare(_ uint64, props []Proposal, maxBytes int) ([]byte, []Proposal, int) {
 	s.mu.Lock()

@@ -14,6 +14,18 @@ import (
 //
 // Followers apply entries up to twice noticeInterval later, and so do consumers that read from
 // followers. No acknowledgement waits for a notice.
+//
+// Most followers have no consumers, and say so in their acknowledgements. Their notices wait for the
+// next tick, when those of all Raft groups share a frame.
+
+// ReaderAware is implemented by a StateMachine that need not be current on every follower.
+type ReaderAware interface {
+	// Unread says that nobody reads this replica while it follows. The shard calls it.
+	Unread() bool
+}
+
+// unreadContext is the context of such a follower's MsgAppResp. Raft ignores it, and so do earlier releases.
+var unreadContext = []byte{1}
 
 // noticeInterval is how often a shard looks for notices to send.
 const noticeInterval = 5 * time.Millisecond
@@ -24,6 +36,9 @@ type notices struct {
 	round  uint64           // noticeRounds.round when the first of them was held back
 	listed bool             // the replica is in noticeRounds.holding
 
+	unread     []uint64 // the followers whose notices may wait for a tick
+	hurryUntil uint64   // before this tick none may
+
 	tellAtOnce bool // RegisterOptions.TellAtOnce
 }
 
@@ -32,6 +47,42 @@ type noticeRounds struct {
 	round   uint64
 	pending bool       // the timer runs, and will post evNotices
 	holding []*Replica // replicas with held notices
+}
+
+// tellUnread marks a follower's acknowledgements if nobody reads it.
+func (r *Replica) tellUnread(responses []raftpb.Message) {
+	if sm, ok := r.sm.(ReaderAware); !ok || !sm.Unread() {
+		return
+	}
+	for i := range responses {
+		if m := &responses[i]; m.Type == raftpb.MsgAppResp && !m.Reject && m.To != r.id {
+			m.Context = unreadContext
+		}
+	}
+}
+
+// heardReaders notes whether a follower's answer says that nobody reads it.
+func (r *Replica) heardReaders(m *raftpb.Message) {
+	n := &r.notices
+	if m.Type != raftpb.MsgAppResp {
+		return
+	}
+	n.unread = slices.DeleteFunc(n.unread, func(id uint64) bool { return id == m.From })
+	if slices.Equal(m.Context, unreadContext) {
+		n.unread = append(n.unread, m.From)
+	} else if len(n.held) > 0 { // Its notice may have been left for the tick.
+		r.listNotices()
+	}
+}
+
+// hurryNotices lets all followers learn soon that a membership change is committed. A new voter
+// can't take the leadership before it knows.
+func (r *Replica) hurryNotices() {
+	r.notices.unread = nil // Some of them may have left.
+	r.notices.hurryUntil = r.tickCount + uint64(r.svc.cfg.ElectionTicks)
+	if len(r.notices.held) > 0 {
+		r.listNotices()
+	}
 }
 
 // holdBack keeps m if it only has the commit index, which a later append can carry. It returns
@@ -46,12 +97,20 @@ func (r *Replica) holdBack(m *raftpb.Message) bool {
 	}
 	r.supersede(m.To)
 	r.notices.held = append(r.notices.held, *m)
+	if r.tickCount < r.notices.hurryUntil || !slices.Contains(r.notices.unread, m.To) {
+		r.listNotices()
+	}
+	return true
+}
+
+// listNotices has the shard's timer send the held notices.
+func (r *Replica) listNotices() {
+	sh := r.shard
 	if !r.notices.listed {
 		r.notices.listed = true
 		sh.notices.holding = append(sh.notices.holding, r)
 	}
 	sh.awaitNotices()
-	return true
 }
 
 // supersede drops the held notice for a follower, because a newer append replaces it.
@@ -78,19 +137,21 @@ func (sh *shard) sendNotices() {
 			continue
 		}
 		r.notices.listed = false
-		held := r.notices.held
-		r.notices.held = nil
-		if r.stopped || r.fenced.Load() || !r.view.Load().isLeader {
-			continue // the next leader sends its own notices
-		}
-		r.guard(func() {
-			for _, m := range held {
-				r.send(m)
-			}
-		})
+		r.guard(r.sendHeldNotices)
 	}
 	clear(n.holding[len(holding):])
 	if n.holding = holding; len(holding) > 0 {
 		sh.awaitNotices()
+	}
+}
+
+func (r *Replica) sendHeldNotices() {
+	held := r.notices.held
+	r.notices.held = nil
+	if r.stopped || r.fenced.Load() || !r.view.Load().isLeader {
+		return // the next leader sends its own notices
+	}
+	for _, m := range held {
+		r.send(m)
 	}
 }

@@ -81,3 +81,40 @@ func TestNoticesAreKeptForEachFollower(t *testing.T) {
 	}
 	r.notices.held = nil
 }
+
+func TestNoticesForUnreadFollowersWaitForATick(t *testing.T) {
+	c := newCluster(t, 3)
+	leader := c.leader()
+	follower := leader%3 + 1
+	for _, id := range c.order {
+		c.sm(id).unread = true
+	}
+	expect := func(when string, applied int) {
+		t.Helper()
+		c.settle()
+		if got := c.sm(follower).list(); len(got) != applied {
+			t.Fatalf("%s the follower has applied %q, want %d entries", when, got, applied)
+		}
+	}
+	c.propose(leader, "tells the leader")
+	c.settle()
+	c.tick(1)
+	c.propose(leader, "waits")
+	expect("before the tick", 1)
+	c.tick(1)
+	expect("after the tick", 2)
+
+	c.sm(follower).unread = false
+	c.propose(leader, "has a reader")
+	expect("with a reader", 3)
+
+	c.sm(follower).unread = true
+	c.propose(leader, "tells the leader again")
+	c.settle()
+	learner := raftpb.ConfChangeSingle{Type: raftpb.ConfChangeAddLearnerNode, NodeID: 99}
+	c.replica(leader).ProposeConfChange(raftpb.ConfChangeV2{Changes: []raftpb.ConfChangeSingle{learner}}, func(error) {})
+	c.settle()
+	if got := c.replica(follower).MemberIDs(); len(got) != 4 {
+		t.Errorf("a membership change has waited: the follower knows %v", got)
+	}
+}

@@ -139,7 +139,7 @@ func (r *Replica) AddLearner(ctx context.Context, replica uint64, node int32) er
 func (r *Replica) canPropose() bool {
 	v := r.view.Load()
 	return len(r.queue) > 0 && v.ready && !r.held() && r.waiters.unapplied() < r.svc.cfg.MaxUnappliedBytes &&
-		r.resigning == nil && r.rn.BasicStatus().LeadTransferee == raft.None
+		!r.pipeline(v.term).gathers() && r.resigning == nil && r.rn.BasicStatus().LeadTransferee == raft.None
 }
 
 // propose merges queued proposals into entries until the queue is empty or MaxUnappliedBytes is

@@ -121,6 +121,7 @@ type proposing struct {
 	fencedPeers []fencedPeer   // see ConfirmWithout
 	resigning   *resignation   // holds the queue back; nil: the leader does not step down
 	former      formerTerm
+	written     uint64 // the last index that the log has written while this replica led
 }
 
 // catchUp is the state of leader and follower while the follower catches up.

@@ -157,7 +157,7 @@ type RegisterOptions struct {
 	// for Progress. It costs a reading of the clock for each answer of a follower.
 	KeepTimes bool
 	// TellAtOnce makes the replica, while it leads, send each new commit index to followers at
-	// once. Otherwise they may get it up to 10 ms later, with half as many messages.
+	// once. Otherwise they may get it a little later, with half as many messages (notices.go).
 	TellAtOnce bool
 }
 

@@ -50,6 +50,13 @@ func (l *waiterList) add(w waiter) {
 	}
 }
 
+// count returns how many entries were proposed here and are not applied yet.
+func (l *waiterList) count() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.list)
+}
+
 func (l *waiterList) unapplied() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
