@@ -10,6 +10,7 @@ import (
 	"net"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/mem"
 	grpcpeer "google.golang.org/grpc/peer"
 )
 
@@ -46,7 +47,7 @@ func (s *session) openFrames(stream grpc.ClientStream, name, ticket string) (grp
 			<-s.ctx.Done()
 			_ = conn.Close()
 		})
-		stream = frameStream{stream, bufio.NewWriterSize(conn, coalesceChunk)}
+		stream = frameStream{stream, bufio.NewWriterSize(conn, coalesceChunk), conn}
 	} else if s.ctx.Err() == nil {
 		s.peer.log.Info("a peer accepts no connection for frames, so they travel through gRPC, which is slower", "stream", name, "err", err)
 	}
@@ -105,7 +106,8 @@ func dialFrames(ctx context.Context, cfg *Config, addr string, node int32, ticke
 // frameStream is a stream whose frames have a connection of their own.
 type frameStream struct {
 	grpc.ClientStream
-	w *bufio.Writer
+	w    *bufio.Writer
+	conn net.Conn
 }
 
 // SendMsg implements grpc.ClientStream. It blocks while the peer takes nothing, until the session
@@ -113,13 +115,28 @@ type frameStream struct {
 func (s frameStream) SendMsg(m any) error {
 	bufs := m.(*outFrame).bufs
 	defer bufs.Free()
-	_, _ = s.w.Write(binary.LittleEndian.AppendUint32(s.w.AvailableBuffer(), uint32(bufs.Len())))
-	for _, b := range bufs {
-		_, _ = s.w.Write(b.ReadOnlyData())
-	}
-	err := s.w.Flush() // also returns the errors of Write
+	err := s.write(bufs)
 	if err != nil {
 		_ = s.CloseSend() // The peer then ends the stream with the reason, if it has not done so before.
 	}
 	return err
+}
+
+// write sends a frame with its length. A plain socket takes a large frame in one system call, without
+// a copy. Otherwise the parts are gathered, because TLS makes a record of each write.
+func (s frameStream) write(frame mem.BufferSlice) error {
+	length := binary.LittleEndian.AppendUint32(s.w.AvailableBuffer(), uint32(frame.Len()))
+	if _, plain := s.conn.(*net.TCPConn); plain && frame.Len() > coalesceChunk {
+		parts := append(make(net.Buffers, 0, 1+len(frame)), length)
+		for _, b := range frame {
+			parts = append(parts, b.ReadOnlyData())
+		}
+		_, err := parts.WriteTo(s.conn)
+		return err
+	}
+	_, _ = s.w.Write(length)
+	for _, b := range frame {
+		_, _ = s.w.Write(b.ReadOnlyData())
+	}
+	return s.w.Flush() // also returns the errors of Write
 }
