@@ -23,7 +23,7 @@ import (
 // Otherwise it waits until a high watermark or a leader changes, or until max_wait_ms is over. A
 // client that reads committed records only waits for a last stable offset instead.
 //
-// Every answer has all errors, as in Kafka. But a client fetches again right after an answer, so
+// An answer has all errors that the fetch has met. But a client fetches again right after an answer, so
 // these errors do not end the wait:
 //   - A partition does not exist, and there are others to wait for. Kafka does the same.
 //   - A follower has not reached the offset yet.
@@ -91,6 +91,12 @@ func (op *fetchOp) run(ctx context.Context) {
 			return
 		}
 		stop()
+		if !last && op.minBytes <= 1 {
+			// Mostly one partition has new records. Whatever else has changed, the next fetch finds.
+			if op.readExcept(ctx, op.idle); op.bytes > 0 {
+				return
+			}
+		}
 		op.read(ctx)
 		if last || op.enough() {
 			return

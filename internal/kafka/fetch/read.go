@@ -174,6 +174,17 @@ func (op *fetchOp) checkAgain(ctx context.Context) {
 // read reads every local partition, again if it has read them before, and takes the answers of
 // other nodes.
 func (op *fetchOp) read(ctx context.Context) {
+	op.readExcept(ctx, func(*fetchRead) bool { return false })
+}
+
+// idle says whether the last read has found the client at the end of a local partition, and nothing
+// has become readable since.
+func (op *fetchOp) idle(r *fetchRead) bool {
+	return r.local != nil && r.err == nil && r.part.offset == op.awaited(r) && r.part.offset == r.local.Readable(op.committed)
+}
+
+// readExcept is read, but keeps the last result of the partitions that it skips. They have no records.
+func (op *fetchOp) readExcept(ctx context.Context, skip func(*fetchRead) bool) {
 	op.free(false)
 	op.checkAgain(ctx)
 	op.bytes, op.buffers, op.more = 0, 0, false
@@ -183,7 +194,7 @@ func (op *fetchOp) read(ctx context.Context) {
 	var confirmBy time.Time
 	for i := range op.reads {
 		r := &op.reads[i]
-		if r.refused {
+		if r.refused || skip(r) {
 			continue
 		}
 		if r.local != nil {
