@@ -44,8 +44,8 @@ type Options struct {
 	// can exceed the limit.
 	CacheBytes int64
 	// ExtentBytes is how many bytes a Raft group must write within a second to get a file of its
-	// own, if it has a Placer. While all groups together write twice as much, a 128th of it in
-	// each group commit is enough. The default is 4 MiB.
+	// own, if it has a Placer. While all groups together write twice as much, less is enough. In
+	// either case it must write a 64th of it in each group commit. The default is 4 MiB.
 	ExtentBytes int64
 	// Checksum returns the CRC-32C of the data of an entry in an extent. It need not read all bytes
 	// if it knows their CRC from elsewhere. If they have changed in memory since then, the next
