@@ -33,7 +33,8 @@ const (
 	// leastPeerBytes is the minimum for replication, even if memory is scarce.
 	leastPeerBytes = 4 << 20
 
-	// baseFiles are listeners, locks, the event queue, directories being synced, profiles.
+	// baseFiles are listeners, locks, the event queue, directories being synced, profiles, and deleted
+	// files whose space is being freed.
 	baseFiles = 128
 	// AdminConnections, PeerConnections and PeerConnectionsPerAddr bound the other listeners.
 	AdminConnections       = 128

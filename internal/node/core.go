@@ -154,6 +154,7 @@ type Core struct {
 	configs     *configs
 	throttle    *throttle.Replication
 	space       *diskspace.Guard
+	shrinker    *vfs.Shrinker
 	coordinator *group.Coordinator
 	// transactions coordinates transactional ids.
 	transactions *txn.Coordinator
@@ -251,6 +252,7 @@ func (c *Core) Start() {
 	if _, stepped := c.env.Clock.(clock.Scheduler); !stepped {
 		c.raft.Start()
 		c.partitions.Start()
+		c.tasks.Go(func() { c.shrinker.Run(c.ctx) })
 	}
 	c.controller.Start()
 	c.tasks.Go(c.gossip)

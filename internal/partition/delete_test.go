@@ -102,7 +102,12 @@ func TestATopicIsMadeAgainWhileItsDirectoryGoes(t *testing.T) {
 	}
 	for i := range 3000 {
 		var both sync.WaitGroup
-		both.Go(func() { m.removeDir(dir(i)) })
+		both.Go(func() {
+			if err := m.cfg.FS.RemoveAll(dir(i)); err != nil {
+				t.Error(err)
+			}
+			m.removeIfEmpty(filepath.Dir(dir(i)))
+		})
 		err := m.makeDir(filepath.Join(dir(i+1), "0"))
 		both.Wait()
 		if err != nil {

@@ -43,6 +43,7 @@ type schedule struct {
 	ready    []*Partition // have tasks that wait for a step
 	dirty    []*Partition // to be flushed, the one that has been dirty for longest first
 	trash    []trash      // of deleted partitions
+	emptying bool         // a worker removes trash; the others stay free for flushes
 	slots    int          // free slots for catching up
 	slotWait []*Partition // wait for a slot
 	seals    sealQueue
@@ -94,7 +95,9 @@ func (m *Manager) work() {
 	}
 }
 
-func (m *Manager) pending() bool { return len(m.ready) > 0 || len(m.trash) > 0 || m.seals.ready() }
+func (m *Manager) pending() bool { return len(m.ready) > 0 || m.trashReady() || m.seals.ready() }
+
+func (m *Manager) trashReady() bool { return len(m.trash) > 0 && !m.emptying }
 
 // Ready says whether a step would find something to do.
 func (m *Manager) Ready() bool {
@@ -117,14 +120,8 @@ func (m *Manager) Step() (more bool) {
 		return false
 	}
 	m.poll(m.cfg.Clock.Now())
-	if len(m.trash) > 0 {
-		files := m.trash[0]
-		clear(m.trash[:1])
-		m.trash = m.trash[1:]
-		m.mu.Unlock()
-		m.cfg.Files.Reuse(files.free)
-		m.removeDir(files.dir)
-		m.mu.Lock()
+	if m.trashReady() {
+		m.removeTrash()
 	} else if len(m.ready) > 0 {
 		p := m.ready[0]
 		m.ready[0] = nil
@@ -389,16 +386,30 @@ func (m *Manager) makeDir(dir string) error {
 	return m.cfg.FS.MkdirAll(dir)
 }
 
-// removeDir removes a deleted partition's files, and the topic's directory if it was the last
-// partition.
-func (m *Manager) removeDir(dir string) {
-	if err := m.cfg.FS.RemoveAll(dir); err != nil {
-		m.cfg.Logger.Error("removing the files of a deleted partition", "dir", dir, "error", err)
-		return
+// removeTrash removes the files of one deleted partition. mu is held, and is released meanwhile.
+func (m *Manager) removeTrash() {
+	files := m.trash[0]
+	clear(m.trash[:1])
+	m.trash = m.trash[1:]
+	topicDir := filepath.Dir(files.dir)
+	lastOfTopic := len(m.trash) == 0 || filepath.Dir(m.trash[0].dir) != topicDir
+	m.emptying = true
+	m.mu.Unlock()
+	m.cfg.Files.Reuse(files.free)
+	if err := m.cfg.FS.RemoveAll(files.dir); err != nil {
+		m.cfg.Logger.Error("removing the files of a deleted partition", "dir", files.dir, "error", err)
 	}
+	if lastOfTopic { // Listing the directory for each partition would take quadratic time.
+		m.removeIfEmpty(topicDir)
+	}
+	m.mu.Lock()
+	m.emptying = false
+}
+
+// removeIfEmpty removes the directory of a topic that has no partitions here.
+func (m *Manager) removeIfEmpty(topicDir string) {
 	m.topicDirs.Lock()
 	defer m.topicDirs.Unlock()
-	topicDir := filepath.Dir(dir)
 	if names, err := m.cfg.FS.List(topicDir); err == nil && len(names) == 0 {
 		if err := m.cfg.FS.Remove(topicDir); err != nil && !isNotExist(err) {
 			m.cfg.Logger.Debug("topic directory kept", "dir", topicDir, "error", err)

@@ -50,3 +50,6 @@ func (f *osFile) SyncData() error { return f.Sync() }
 
 // StartWriteback implements File. The system has no call for it.
 func (f *osFile) StartWriteback(int64, int64) error { return nil }
+
+// abandoned is false, because the system does not tell whether others have the file open.
+func (f *osFile) abandoned() bool { return false }

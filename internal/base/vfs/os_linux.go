@@ -92,3 +92,20 @@ func (f *osFile) StartWriteback(off, n int64) error {
 func (f *osFile) Allocate(size int64) error {
 	return f.control("fallocate", func(fd int) error { return unix.Fallocate(fd, 0, 0, size) })
 }
+
+// abandoned says whether the file has no name, and no process has it open elsewhere. The kernel
+// grants a write lease only to a file's one user (fcntl(2)).
+func (f *osFile) abandoned() bool {
+	var st unix.Stat_t
+	if f.control("fstat", func(fd int) error { return unix.Fstat(fd, &st) }) != nil || st.Nlink > 0 {
+		return false
+	}
+	return f.lease(unix.F_WRLCK) == nil && f.lease(unix.F_UNLCK) == nil
+}
+
+func (f *osFile) lease(kind int) error {
+	return f.control("lease", func(fd int) error {
+		_, err := unix.FcntlInt(uintptr(fd), unix.F_SETLEASE, kind)
+		return err
+	})
+}
