@@ -439,7 +439,7 @@ func TestConnectionForFramesIsCheckedLikeGRPCs(t *testing.T) {
 	}
 	defer conn.Close()
 	refused("a ticket that was used", node1, 2, ticket)
-	sendRaw(t, frameStream{stream, bufio.NewWriter(conn)}, heartbeat(4, 2, 3))
+	sendRaw(t, frameStream{stream, bufio.NewWriter(conn), conn}, heartbeat(4, 2, 3))
 	within(t, "a message arrives", func() bool { return len(b.rec.received()) == 1 })
 	end3()
 	if _, err := conn.Read(make([]byte, 1)); err == nil {

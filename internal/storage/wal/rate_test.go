@@ -8,20 +8,21 @@ import (
 	"github.com/chronik-go/chronik/internal/base/vfs"
 )
 
-// Forty groups write with a 64th of the default thresholds, each far too slowly for an extent.
+// Forty groups write with a 64th of the default thresholds.
 func TestLargePiecesGetExtentsHoweverSlowTheNodeIs(t *testing.T) {
 	type phase struct {
 		commits, piece int
 		pause          time.Duration
 	}
-	heavy := phase{30, 1000, 200 * time.Millisecond}
+	heavy := phase{30, 1100, 200 * time.Millisecond}
 	for name, c := range map[string]struct {
 		phases []phase
 		want   bool
 	}{
 		"large pieces":                   {[]phase{heavy}, true},
 		"the same rate in small pieces":  {[]phase{{150, 200, 40 * time.Millisecond}}, false},
-		"large pieces without load":      {[]phase{{30, 1000, time.Second}}, false},
+		"large pieces without load":      {[]phase{{30, 1100, time.Second}}, false},
+		"fast groups with small pieces":  {[]phase{{200, 500, 5 * time.Millisecond}}, false},
 		"rare bursts":                    {[]phase{{10, 5000, 2 * idleAfter}, {1, 5000, 0}}, false},
 		"the node becomes slower":        {[]phase{heavy, {10, 1000, 3 * time.Second}}, true},
 		"the groups go on with a little": {[]phase{heavy, {10, 100, time.Second}}, false},
