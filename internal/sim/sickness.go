@@ -176,7 +176,7 @@ func (s *sickRun) checkTimings(began time.Time) {
 			ended = s.Clock.Now()
 		}
 		took := ended.Sub(t.Began)
-		slow := min(took, ended.Sub(hidden)) > soundTask
+		slow := min(took, ended.Sub(hidden)) > soundTask+t.Detour
 		if slow || s.ailment.Prompt && strings.HasPrefix(t.Task, "record") && took > promptRecord {
 			s.fail("the task %s has begun after %v, and has taken %v", t.Task, t.Began.Sub(began), took)
 		}

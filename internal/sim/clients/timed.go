@@ -27,6 +27,9 @@ const (
 type Timing struct {
 	Task         string
 	Began, Ended time.Time
+	// Detour is the pause after a node has closed the connection in place of an answer with metadata, to
+	// send the client to another. It is set only for the first time that this happens to a client.
+	Detour time.Duration
 }
 
 // TimedLoad has clients that note how long their tasks take. They find nodes as librdkafka does: they
@@ -52,7 +55,11 @@ func (w *Load) StartTimed(partitions, front int32) *TimedLoad {
 				for ; !l.Over; c.Sleep(c.Between(every/2, every)) {
 					timing := &Timing{Task: t.name, Began: w.Clock.Now()}
 					l.Timings = append(l.Timings, timing)
+					sentOn := t.sentOn
 					task(t)
+					if t.sentOn && !sentOn {
+						timing.Detour = timedBackoff
+					}
 					timing.Ended = w.Clock.Now()
 				}
 			})
@@ -77,6 +84,7 @@ type timedClient struct {
 	last    int32 // the node that it has used last
 	target  int32 // the leader or coordinator of its task
 	leader  int32 // of its transactions' partition
+	sentOn  bool  // a request for metadata has had no answer
 
 	producer int64
 	epoch    int16
@@ -110,6 +118,7 @@ func (t *timedClient) askAny(req kmsg.Request) kmsg.Response {
 // metadata returns nil if there is no answer.
 func (t *timedClient) metadata() *kmsg.MetadataResponse {
 	resp, _ := t.askAny(&kmsg.MetadataRequest{Version: 9, Topics: []kmsg.MetadataRequestTopic{{Topic: new(TimedTopic)}}}).(*kmsg.MetadataResponse)
+	t.sentOn = t.sentOn || resp == nil
 	if resp != nil {
 		t.brokers = nil
 		for _, b := range resp.Brokers {
