@@ -12,7 +12,7 @@ const (
 	// shrinkPages is how many pages a Shrinker frees at a time. No folio of Linux's page cache is
 	// larger. So no cut falls inside a folio, which would zero bytes that a socket may still send.
 	shrinkPages = 2048
-	// shrinkRest is how many times as long as a step has taken the disk is left to others.
+	// shrinkRest is how many times as long as a step has taken the disk is left to others, up to a second.
 	shrinkRest = 3
 	// shrinkFiles and shrinkBytes bound what waits.
 	shrinkFiles = 32
@@ -121,7 +121,7 @@ func (s *Shrinker) free(ctx context.Context, f nameless) {
 			return
 		}
 		select {
-		case <-time.After(shrinkRest * time.Since(began)):
+		case <-time.After(min(shrinkRest*time.Since(began), time.Second)):
 		case <-ctx.Done():
 		}
 	}

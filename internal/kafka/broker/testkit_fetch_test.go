@@ -21,7 +21,7 @@ const (
 	fetchPooledParts = 4                      // partitions of a response that keep a whole buffer
 	latePeer         = 500 * time.Millisecond // scarce memory is kept this long for a late node
 	fetchSizeLife    = time.Minute            // a slow node is asked for less for this long
-	catchUpTimeout   = 100 * time.Millisecond // a follower may take this long to catch up
+	catchUpTimeout   = 200 * time.Millisecond // a follower may take this long to catch up
 )
 
 // fetchedEnd returns the offset after the last complete batch.

@@ -37,9 +37,10 @@ import (
 
 const (
 	// catchUpTimeout is how long a follower may take to reach the leader's high watermark, and
-	// readableTimeout how long the leader waits for the answer.
-	catchUpTimeout  = 100 * time.Millisecond
-	readableTimeout = 3 * catchUpTimeout
+	// readableTimeout how long the leader waits for the answer. A follower that nobody has read yet
+	// learns of commits only at the leader's next tick, by default within 100 ms.
+	catchUpTimeout  = 200 * time.Millisecond
+	readableTimeout = 2 * catchUpTimeout
 	// refusalLife is how long a follower that refused is not asked again.
 	refusalLife = 5 * time.Second
 )
@@ -233,7 +234,10 @@ func sound(p request.Partition) bool {
 func (e *Engine) serves(p *metadata.Partition, local request.Partition, offset int64) bool {
 	self := e.env.Cluster.NodeID()
 	adding, _ := p.Moves()
-	return offset >= local.LogStart() && offset <= local.HighWatermark() && !slices.Contains(adding, self) && keepsUp(e.env.Cluster, p.Group) && sound(local)
+	if !sound(local) { // This comes first, because it also tells the replica that it has a reader.
+		return false
+	}
+	return offset >= local.LogStart() && offset <= local.HighWatermark() && !slices.Contains(adding, self) && keepsUp(e.env.Cluster, p.Group)
 }
 
 // keepsUp says whether this node's replica, a follower, gets new records without delay. A replica

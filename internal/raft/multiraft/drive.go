@@ -342,6 +342,7 @@ func (r *Replica) updateView() {
 func (r *Replica) tick(logStalled bool) {
 	r.tickCount++
 	r.expireOutcomes()
+	r.proposeGathered()
 	r.sendHeldNotices()
 	if r.leadershipTick(logStalled); r.sleep.asleep {
 		return

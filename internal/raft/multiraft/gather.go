@@ -19,12 +19,13 @@ type pipeline struct {
 	queuedBytes int64 // of the proposals that are in no entry yet
 	writing     bool  // this node's log has yet to write an entry
 	applying    bool  // this node's applier has yet to apply a committed entry
+	overdue     bool  // a tick has found them waiting
 }
 
 // gathers says whether the queued proposals wait. The log and the applier report to the shard when
 // they are done, which then asks again.
 func (p pipeline) gathers() bool {
-	return p.entries >= gatherFrom && p.queuedBytes < gatherBytes && (p.writing || p.applying)
+	return !p.overdue && p.entries >= gatherFrom && p.queuedBytes < gatherBytes && (p.writing || p.applying)
 }
 
 func (r *Replica) pipeline(term uint64) pipeline {
@@ -33,6 +34,17 @@ func (r *Replica) pipeline(term uint64) pipeline {
 		queuedBytes: r.queuedBytes.Load(),
 		writing:     r.written < r.waiters.lastIndex(term),
 		applying:    r.raftApplied < r.hard.Commit,
+		overdue:     r.overdue,
+	}
+}
+
+// proposeGathered ends the wait at a tick. If this node's disk hangs, the followers still get the
+// proposals, which a producer with acks=0 would not send again.
+func (r *Replica) proposeGathered() {
+	if len(r.queue) > 0 {
+		r.overdue = true
+		r.process()
+		r.overdue = false
 	}
 }
 

@@ -122,6 +122,7 @@ type proposing struct {
 	resigning   *resignation   // holds the queue back; nil: the leader does not step down
 	former      formerTerm
 	written     uint64 // the last index that the log has written while this replica led
+	overdue     bool   // set during proposeGathered
 }
 
 // catchUp is the state of leader and follower while the follower catches up.

@@ -58,7 +58,7 @@ func (w *Load) StartTimed(partitions, front int32) *TimedLoad {
 					sentOn := t.sentOn
 					task(t)
 					if t.sentOn && !sentOn {
-						timing.Detour = timedBackoff
+						timing.Detour = timedBackoff + 20*ms // with a new connection and request
 					}
 					timing.Ended = w.Clock.Now()
 				}

@@ -23,7 +23,7 @@ var (
 // The data of a busy group's entries goes to extents (package extent), and the log's blocks only
 // say where it is. Here the writer decides which entries go there.
 //
-//   - A group gets an extent when it writes much, in large pieces. The extent ends when they get small,
+//   - A group gets an extent when it writes much, in large pieces. The extent ends when it writes little,
 //     when the state machine wants another file, or when entries are replaced. An extent has no
 //     gaps: it holds all data that the state machine keeps, from its first entry to its last.
 //   - Its bytes are synced together with the block that refers to them. After a power cut, a block
@@ -59,7 +59,7 @@ const (
 	// A piece is what a group writes in one group commit. It is large from ExtentBytes/largePiece
 	// on, by default 64 KiB. Writing that twice costs about as much as one more sync.
 	largePiece = 64
-	// An extent ends when its group's pieces are this many times smaller.
+	// An extent ends when its group is this many times below both thresholds.
 	slack = 4
 	// Direct writes pay for pieces from ExtentBytes/directPiece on, by default 512 KiB.
 	directPiece = 8
@@ -232,7 +232,7 @@ func (l *Log) place(it *item) {
 }
 
 // measure adds an item to the group's write rate, and says whether the group writes enough for an
-// extent. It ends the extent of a group whose pieces are small.
+// extent. It ends the extent of a group that writes little.
 //
 // An extent saves bytes, and costs a sync in each group commit. The size of a group's pieces tells
 // which the disk is short of, however fast it is: if it can't take the bytes, writes wait for each
@@ -246,7 +246,7 @@ func (l *Log) measure(g *Group, it *item) (busy bool) {
 	fast, large := l.opt.ExtentBytes, l.opt.ExtentBytes/largePiece
 	all := &l.wr.extents.rate
 	all.add(now, commit, n)
-	if g.rate.add(now, commit, n) && g.extent != nil && g.rate.piece() < large/slack {
+	if g.rate.add(now, commit, n) && g.extent != nil && g.rate.last.bytes < fast/slack && g.rate.piece() < large/slack {
 		l.endExtent(g)
 	}
 	loaded := max(all.now.bytes, all.last.bytes) >= loadedExtents*fast

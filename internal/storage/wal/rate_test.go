@@ -58,3 +58,29 @@ func TestLargePiecesGetExtentsHoweverSlowTheNodeIs(t *testing.T) {
 		})
 	}
 }
+
+// With a 64th of the default thresholds: a steady 1.2 MB/s in pieces of 12 KiB, and a burst of
+// 16 MiB every three seconds. Each extent becomes a segment, and so does each gap between two.
+func TestBurstsOverASteadyStreamStayInOneExtent(t *testing.T) {
+	opt := simOptions(vfs.NewMem(1))
+	opt.ExtentBytes, opt.FileBytes, opt.MaxBytes = 64<<10, 1<<20, 64<<20
+	l := mustOpen(t, opt)
+	defer l.Close()
+	g, err := l.Create(1, firstState(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	g.SetPlacer(allKept(16 << 20))
+	for i := range uint64(3000) {
+		piece := 192
+		if i%300 < 16 {
+			piece = 16 << 10
+		}
+		l.Append(Write{Group: 1, Entries: entries(i+2, i+2, 1, piece), Sync: true})
+		drain(l)
+		opt.Clock.(*clock.Sim).Advance(10 * time.Millisecond)
+	}
+	if n := len(g.extents); n > 1 {
+		t.Errorf("30 seconds made %d extents, the last of %d bytes", n, g.extents[n-1].Size())
+	}
+}
