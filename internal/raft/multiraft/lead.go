@@ -264,6 +264,7 @@ func (r *Replica) act(d leadership.Decision) {
 		r.step(raftpb.Message{Type: raftpb.MsgTimeoutNow, From: o.Leader, To: r.id, Term: o.Term})
 	}
 	if d.Do.Has(leadership.Transfer) {
+		r.proposeGathered()
 		r.rn.TransferLeader(d.To)
 	}
 	if d.Do.Has(leadership.ReportUnfit) {
