@@ -16,7 +16,7 @@ func TestStatefulTaskMovesWhenItsWarmUpHasCaughtUp(t *testing.T) {
 	w.rest()
 	w.want("stateless, stateful and warming tasks", []int{count("0", active, b), count("1", active, b), count("1", warmup, b)}, "[3 0 2]")
 	b.behind, b.sent = false, nil
-	w.want("the interval of a member that waits", w.beat(b).HeartbeatIntervalMillis, 500)
+	w.want("the interval of a member that waits", w.beat(b).HeartbeatIntervalMillis, 100)
 	w.want("copies that wait for their promotion", count("1", warmup, b), 3)
 	w.beat(b)
 	w.g = w.load()

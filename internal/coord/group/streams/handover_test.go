@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"fmt"
 	"testing"
 	"time"
 )
@@ -92,4 +93,16 @@ func TestALostAnswerInARollingRestartFencesNobody(t *testing.T) {
 	a.sent = nil
 	w.rest()
 	w.want("active tasks", []int{count("", active, a), count("", active, w.threads[1])}, []int{2, 2})
+}
+
+func TestAMemberThatWaitsForATaskAsksOften(t *testing.T) {
+	for members, millis := range map[int32]int{2: 100, 20: 200, 60: 500} {
+		w := newWorld(t, members)
+		w.env.Warmups = 0
+		var last Answer
+		for i := range members { // The first gets all tasks, and does not give them up.
+			last = w.beat(w.add(fmt.Sprint("a", i)))
+		}
+		w.want(fmt.Sprintf("the interval among %d members", members), last.HeartbeatIntervalMillis, millis)
+	}
 }

@@ -325,18 +325,22 @@ func (m member) missingTags(env *Env) *Status {
 // owner hears of it. So the configured interval is for members that expect no news.
 func (g *Group) interval(env *Env, c current) time.Duration {
 	const (
+		urgent    = 100 * time.Millisecond
 		eager     = 500 * time.Millisecond
 		perMember = 10 * time.Millisecond // keeps a group at rest to 100 heartbeats a second
 	)
 	wait := env.HeartbeatInterval
+	paced := perMember * time.Duration(len(g.members))
 	switch {
 	case g.layout.problem != nil: // Java gives source topics two intervals to appear.
 	case env.Now < g.delayUntil:
 		wait = min(eager, g.delayUntil-env.Now+time.Millisecond)
-	case c.state == unreleased || c.warming:
+	case c.state == unreleased: // Its task may stand still already.
+		wait = min(max(urgent, paced), eager)
+	case c.warming:
 		wait = eager
 	case g.several: // Another process may leave.
-		wait = max(wait/5, eager, perMember*time.Duration(len(g.members)))
+		wait = max(wait/5, eager, paced)
 	}
 	return min(wait, env.HeartbeatInterval)
 }
