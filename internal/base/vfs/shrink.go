@@ -12,7 +12,7 @@ const (
 	// shrinkPages is how many pages a Shrinker frees at a time. No folio of Linux's page cache is
 	// larger. So no cut falls inside a folio, which would zero bytes that a socket may still send.
 	shrinkPages = 2048
-	// shrinkRest is how many times as long as a step has taken the disk is left to others, up to a second.
+	// After each step a Shrinker rests for shrinkRest times the step's duration, and a second at most.
 	shrinkRest = 3
 	// shrinkFiles and shrinkBytes bound what waits.
 	shrinkFiles = 32

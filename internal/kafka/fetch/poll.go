@@ -92,7 +92,7 @@ func (op *fetchOp) run(ctx context.Context) {
 		}
 		stop()
 		if !last && op.minBytes <= 1 {
-			// Mostly one partition has new records. Whatever else has changed, the next fetch finds.
+			// Usually only one partition has new records. The next fetch finds any other change.
 			if op.readExcept(ctx, op.idle); op.bytes > 0 {
 				return
 			}

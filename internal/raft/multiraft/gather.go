@@ -19,7 +19,7 @@ type pipeline struct {
 	queuedBytes int64 // of the proposals that are in no entry yet
 	writing     bool  // this node's log has yet to write an entry
 	applying    bool  // this node's applier has yet to apply a committed entry
-	overdue     bool  // a tick or a hand-over has found them waiting
+	overdue     bool  // a tick or a hand-over has found proposals in the queue
 }
 
 // gathers says whether the queued proposals wait. The log and the applier report to the shard when
