@@ -7,8 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
@@ -42,11 +42,13 @@ func (t *tree) test(ctx context.Context, c mutants.Catch, timeout time.Duration)
 	ctx, cancel := context.WithTimeout(ctx, timeout+10*time.Minute)
 	defer cancel()
 	args := []string{"test", "-json", "-trimpath", "-vet=off", "-count=1", "-failfast", "-timeout", timeout.String()}
+	// A binary that is kept is not linked again for the next mutant.
+	args = append(args, "-ldflags=-w", "-o", filepath.Join(t.dir, "bin", c.Package, "package.test"))
 	if len(c.Tests) > 0 {
 		args = append(args, "-run", "^("+strings.Join(c.Tests, "|")+")$")
 	}
 	cmd := exec.CommandContext(ctx, "go", append(args, c.Package)...)
-	cmd.Dir, cmd.Env = t.dir, append(append(os.Environ(), "CHRONIK_LONG=1"), c.Env...)
+	cmd.Dir, cmd.Env = t.dir, append(t.environ(), c.Env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = 10 * time.Second

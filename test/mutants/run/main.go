@@ -3,7 +3,7 @@
 //
 //		go run ./test/mutants/run [-only id,id] [-sample] [-list] [-workers n] [-sim seeds]
 //
-//	 1. It runs the tests that must catch the mutants on unchanged code. They must pass.
+//	 1. It runs the tests that must catch the mutants while none is switched on. They must pass.
 //	 2. It plants one mutant at a time and runs its tests. Only with -fallback do other tests count, because a catch by chance hides that the named
 //	    ones miss it. A build that fails and a test run that takes too long are errors, and do not count as a catch.
 //	 3. With -sim, it also runs the simulator with each mutant, and shows the first seed that breaks a promise. This does not count as a catch either; it shows
@@ -96,8 +96,12 @@ func run(ctx context.Context, o options) (bool, error) {
 			return false, err
 		}
 		defer t.remove()
+		if err := t.addSwitches(list); err != nil {
+			return false, err
+		}
 		copies = append(copies, t)
 	}
+	fmt.Printf("%d of %d mutants share one compilation\n", len(copies[0].switches), len(list))
 	if o.baseline {
 		if err := copies[0].passes(ctx, list); err != nil {
 			return false, err
@@ -133,8 +137,13 @@ func wanted(id, only string) bool {
 func plant(ctx context.Context, copies []*tree, list []*mutants.Mutant) []verdict {
 	out := make([]verdict, len(list))
 	next := make(chan int, len(list))
-	for i := range list {
-		next <- i
+	// Those with switches come first, because any other removes the switches.
+	for _, hasSwitch := range []bool{true, false} {
+		for i, m := range list {
+			if copies[0].switches[m] == hasSwitch {
+				next <- i
+			}
+		}
 	}
 	close(next)
 	var wg sync.WaitGroup

@@ -62,6 +62,7 @@ func lastLine(b []byte) string {
 func (t *tree) command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Dir = t.dir
+	cmd.Env = t.environ()
 	cmd.WaitDelay = 10 * time.Second
 	return cmd
 }

@@ -14,15 +14,19 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/test/mutants"
+	"github.com/chronik-go/chronik/test/mutants/chosen"
 )
 
 // tree is a copy of the module.
 type tree struct {
-	dir      string
-	timeout  time.Duration
-	fallback bool
-	sim      uint64
-	inSim    map[string]bool // the packages that the simulator runs
+	dir          string
+	timeout      time.Duration
+	fallback     bool
+	sim          uint64
+	inSim        map[string]bool          // the packages that the simulator runs
+	switches     map[*mutants.Mutant]bool // the mutants that the files have behind switches
+	undoSwitches func()
+	chosen       string // the id of the one that is switched on
 }
 
 func copyTree(root string, o options) (*tree, error) {
@@ -199,13 +203,44 @@ func concerned(m *mutants.Mutant) []string {
 	return slices.DeleteFunc(out, func(pkg string) bool { return strings.HasPrefix(pkg, "./cmd") })
 }
 
-// change writes the files that the mutant changes, and returns a function that restores them. It
-// may be called more than once.
+// change plants a mutant, and returns a function that removes it. That may be called more than once.
 func (t *tree) change(m *mutants.Mutant) (undo func(), err error) {
+	if t.switches[m] {
+		t.chosen = m.ID
+		return func() { t.chosen = "" }, nil
+	}
+	t.removeSwitches()
 	files, err := m.Apply(t.dir)
 	if err != nil {
 		return nil, err
 	}
+	return t.write(files)
+}
+
+// addSwitches plants as many of the mutants as it can behind switches. They stay until a mutant needs
+// a change of the files.
+func (t *tree) addSwitches(list []*mutants.Mutant) error {
+	files, planted, err := mutants.Switches(t.dir, list)
+	if err != nil {
+		return err
+	}
+	t.switches = map[*mutants.Mutant]bool{}
+	for _, m := range planted {
+		t.switches[m] = true
+	}
+	t.undoSwitches, err = t.write(files)
+	return err
+}
+
+func (t *tree) removeSwitches() {
+	if t.switches != nil {
+		t.undoSwitches()
+		t.switches = nil
+	}
+}
+
+// write replaces files, and returns a function that restores them.
+func (t *tree) write(files map[string][]byte) (undo func(), err error) {
 	old := map[string][]byte{}
 	undo = func() {
 		for name, b := range old {
@@ -224,4 +259,9 @@ func (t *tree) change(m *mutants.Mutant) (undo func(), err error) {
 		}
 	}
 	return undo, nil
+}
+
+// environ returns the environment for the tree's programs.
+func (t *tree) environ() []string {
+	return append(os.Environ(), "CHRONIK_LONG=1", chosen.Variable+"="+t.chosen)
 }
