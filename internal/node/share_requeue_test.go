@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/auth"
@@ -30,9 +31,8 @@ func startWithLetter(t *testing.T, at time.Time) *jobs {
 
 // requeue queues the group's letters again, and returns the number of their jobs.
 func (j *jobs) requeue() (int64, error) {
-	operator := j.operator()
-	operator.Timeout = bound
-	operator.Note = func(string) {}
+	c := client(j.t, j.nodes) // Like that of a new command, it remembers no earlier refusal.
+	operator := &uiclient.Cluster{Client: c, Admin: kadm.NewClient(c), Timeout: bound, Note: func(string) {}}
 	counts, err := operator.Requeue(testContext(j.t), "g", client(j.t, j.nodes, uiclient.RequeueOptions()...))
 	return counts.Jobs["jobs"], err
 }
