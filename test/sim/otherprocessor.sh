@@ -28,6 +28,8 @@ for seed in ${SEEDS:-1 2 3 4 5 6 7 8 9 10}; do
   if ! cmp -s "$dir/here" "$dir/there"; then
     echo "seed $seed differs between $own and $other:"
     diff "$dir/here" "$dir/there" || true
+    echo "arm64 rounds x*y+z only once in these lines; write float64(x*y)+z where a run depends on the result:"
+    $GO tool objdump -s chronik/internal "$dir/arm64" | awk '/FN?M(ADD|SUB)/ { print $1 }' | sort -u
     exit 1
   fi
   head -1 "$dir/here"

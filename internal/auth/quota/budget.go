@@ -4,6 +4,8 @@ import (
 	"crypto/sha256"
 	"sync"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/base/throttle"
 )
 
 // window is how long a client may save up unused quota, in seconds. Kafka averages rates over as
@@ -47,7 +49,7 @@ type budget struct {
 
 // full reports whether nothing is known of the client that a new budget would not say as well.
 func (b *budget) full(now time.Time) bool {
-	return b.tokens+now.Sub(b.at).Seconds()*b.rate >= window*b.rate
+	return b.tokens+throttle.Earned(now.Sub(b.at), b.rate) >= window*b.rate
 }
 
 // minSweep keeps small numbers of budgets without looking at them.
@@ -111,7 +113,7 @@ func (b *Budgets) get(now time.Time, k Kind, l Limit) *budget {
 		return x
 	}
 	if d := now.Sub(x.at); d > 0 {
-		x.tokens, x.at = x.tokens+d.Seconds()*x.rate, now
+		x.tokens, x.at = x.tokens+throttle.Earned(d, x.rate), now
 	}
 	if x.rate != l.Rate {
 		// A credit or debt is worth as many seconds as before, but a debt never grows. So a higher

@@ -72,7 +72,7 @@ func (l *Limit) refill(rate int64, now time.Time) {
 	old := l.perSecond
 	if d := now.Sub(l.tokensAt); d > 0 {
 		if old != Unlimited {
-			l.tokens = min(float64(old), l.tokens+d.Seconds()*float64(old))
+			l.tokens = min(float64(old), l.tokens+Earned(d, float64(old)))
 		}
 		l.tokensAt = now
 	}
@@ -193,3 +193,9 @@ func (r *Replication) Receives(topic string, partition, node int32) bool {
 	_, follower := r.Replicas(topic)
 	return follower.Has(partition, node)
 }
+
+// Earned returns the tokens that a bucket gets in a time, at a rate for each second.
+//
+// The conversion rounds the product. Without it, Go may fuse the multiplication with the caller's
+// addition, and a simulated run would differ between processors.
+func Earned(d time.Duration, rate float64) float64 { return float64(d.Seconds() * rate) }

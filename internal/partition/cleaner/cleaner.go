@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/throttle"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/storage/segment"
 	"github.com/chronik-go/chronik/internal/storage/segment/compact"
@@ -170,7 +171,7 @@ func (c *Cleaner) Step() (wait time.Duration) {
 		return idle
 	}
 	// At most one second's bytes are saved up.
-	c.tokens = min(rate, c.tokens+max(0, now.Sub(c.tokensAt).Seconds())*rate)
+	c.tokens = min(rate, c.tokens+throttle.Earned(max(0, now.Sub(c.tokensAt)), rate))
 	c.tokensAt = now
 	if c.tokens <= 0 {
 		return max(time.Millisecond, min(idle, time.Duration(-c.tokens/rate*float64(time.Second))))

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/throttle"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/integrity"
 	"github.com/chronik-go/chronik/internal/storage/wal"
@@ -97,7 +98,7 @@ func (s *Scrubber) Step() (wait time.Duration) {
 		s.tokensAt = now
 		return idle
 	}
-	s.tokens = min(rate, s.tokens+max(0, now.Sub(s.tokensAt).Seconds())*rate)
+	s.tokens = min(rate, s.tokens+throttle.Earned(max(0, now.Sub(s.tokensAt)), rate))
 	s.tokensAt = now
 	if s.tokens <= 0 {
 		return max(time.Millisecond, min(idle, time.Duration(-s.tokens/rate*float64(time.Second))))

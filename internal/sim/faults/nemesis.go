@@ -313,7 +313,7 @@ func slowLink(w *Nemesis, r *rand.Rand) bool {
 }
 
 func lossBurst(w *Nemesis, r *rand.Rand) bool {
-	loss := 0.05 + 0.4*r.Float64()
+	loss := uniform(r, 0.05, 0.4)
 	w.Network.Each(func(l *engine.Link) { l.Loss = loss })
 	w.After(engine.Between(r, 100*ms, time.Second), func() { w.Network.Each(func(l *engine.Link) { l.Loss = 0 }) })
 	return len(w.Nodes) > 1
@@ -610,6 +610,9 @@ func clockJump(w *Nemesis, r *rand.Rand) bool {
 
 // clockDrift makes the clock of a machine run too fast or too slow.
 func clockDrift(w *Nemesis, r *rand.Rand) bool {
-	w.anyNode(r).SetClockRate(0.7 + 0.6*r.Float64())
+	w.anyNode(r).SetClockRate(uniform(r, 0.7, 0.6))
 	return true
 }
+
+// uniform draws a number from least to least+span. The conversion makes all processors round alike.
+func uniform(r *rand.Rand, least, span float64) float64 { return least + float64(span*r.Float64()) }
