@@ -224,8 +224,14 @@ func (x *numberedWriter) flush() (more bool) {
 	if x.asked.IsZero() {
 		x.learn()
 	}
-	for i := range maxInFlight {
-		x.sendNth(i)
+	for _, leader := range slices.Compact(slices.Sorted(slices.Values(x.leaders))) {
+		// Like Kafka's clients, the writer begins each connection with its oldest batch. A partition
+		// relies on that to find the first batch of a producer that it does not know.
+		if k := x.to(leader); k != nil {
+			for nth := range maxInFlight {
+				x.sendNth(nth, leader, k)
+			}
+		}
 	}
 	for _, o := range x.out {
 		o.queue = slices.DeleteFunc(slices.Clone(o.queue), func(b *numberedBatch) bool { return x.stored(o, b) })
@@ -241,37 +247,34 @@ func (x *numberedWriter) flush() (more bool) {
 	return more && !x.replaced && !x.over && x.w.Failed == nil
 }
 
-// sendNth sends the nth batch of each partition, in one request to each leader.
-func (x *numberedWriter) sendNth(nth int) {
-	for _, leader := range slices.Compact(slices.Sorted(slices.Values(x.leaders))) {
-		t := kmsg.NewProduceRequestTopic()
-		t.Topic, t.TopicID = x.n.Name, x.n.id
-		var batches []*numberedBatch
-		for i, o := range x.out {
-			if nth < len(o.queue) && x.leaders[i] == leader {
-				p := kmsg.NewProduceRequestTopicPartition()
-				p.Partition, p.Records = o.Partition, o.queue[nth].bytes
-				t.Partitions = append(t.Partitions, p)
-				batches = append(batches, o.queue[nth])
-			}
+// sendNth sends the nth batch of each of a leader's partitions, in one request.
+func (x *numberedWriter) sendNth(nth int, leader int32, k *Conn) {
+	t := kmsg.NewProduceRequestTopic()
+	t.Topic, t.TopicID = x.n.Name, x.n.id
+	var batches []*numberedBatch
+	for i, o := range x.out {
+		if nth < len(o.queue) && x.leaders[i] == leader {
+			p := kmsg.NewProduceRequestTopicPartition()
+			p.Partition, p.Records = o.Partition, o.queue[nth].bytes
+			t.Partitions = append(t.Partitions, p)
+			batches = append(batches, o.queue[nth])
 		}
-		k := x.to(leader)
-		if len(batches) == 0 || k == nil {
-			continue
+	}
+	if len(batches) == 0 {
+		return
+	}
+	req := kmsg.NewPtrProduceRequest()
+	req.SetVersion(13)
+	if x.kind == transactional {
+		req.TransactionID = &x.coordinator.key
+		if !x.version2 {
+			req.SetVersion(11)
 		}
-		req := kmsg.NewPtrProduceRequest()
-		req.SetVersion(13)
-		if x.kind == transactional {
-			req.TransactionID = &x.coordinator.key
-			if !x.version2 {
-				req.SetVersion(11)
-			}
-		}
-		req.Acks, req.TimeoutMillis, req.Topics = -1, int32(x.w.Workload.Patience/time.Millisecond), append(req.Topics, t)
-		a := k.send(req, nil)
-		for _, b := range batches {
-			b.a = a
-		}
+	}
+	req.Acks, req.TimeoutMillis, req.Topics = -1, int32(x.w.Workload.Patience/time.Millisecond), append(req.Topics, t)
+	a := k.send(req, nil)
+	for _, b := range batches {
+		b.a = a
 	}
 }
 
