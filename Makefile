@@ -203,7 +203,7 @@ release-check-prepare: ## install the programs that it needs
 ##@ Benchmarks
 
 bench: ## beside Apache Kafka (needs Java 17 and Maven) and NATS: a table in Markdown; ROWS=name,name ROUNDS= DURATION= WARMUP= DIR= in MINUTES at most, or BENCH="flags workload"
-	$(GO) run ./bench $(if $(BENCH),$(BENCH),$(if $(ROWS),-rows $(ROWS)) $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(DURATION),-duration $(DURATION)) $(if $(WARMUP),-warm-up $(WARMUP)) $(if $(DIR),-dir $(DIR)) -limit $(MINUTES)m compare)
+	$(GO) run ./bench $(if $(DIR),-dir $(DIR)) $(if $(DURATION),-duration $(DURATION)) $(if $(BENCH),$(BENCH),$(if $(ROWS),-rows $(ROWS)) $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(WARMUP),-warm-up $(WARMUP)) -limit $(MINUTES)m compare)
 
 bench-endurance: RATE = 4000
 bench-endurance: ## 50 producers over TLS at RATE records a second for MINUTES, while retention deletes and a group falls behind; DIR=

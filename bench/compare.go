@@ -50,7 +50,7 @@ func (c *comparison) run(ctx context.Context, bin string, serverFlags []string) 
 	if err != nil {
 		return err
 	}
-	disk := fmt.Sprintf("the disk writes %.0f MB/s directly, 1 MiB at a time, and makes 4 KiB durable in %.2f ms", speed/1e6, sync.Seconds()*1e3)
+	disk := describeDisk(speed, sync)
 	c.disk = speed
 	need, err := c.space(speed)
 	if err != nil {

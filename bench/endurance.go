@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -34,19 +35,28 @@ func (b *bench) endure(ctx context.Context) error {
 	maps.Copy(b.topicConfigs, usual)
 	f := &fleet{bench: b, straggler: &straggler{}}
 	return f.assemble(ctx, func(ctx context.Context) error {
+		f.printf("warming up for %v", period)
+		if _, err := f.run(ctx, period, &distribution{}); err != nil {
+			return err
+		}
+		var tails []float64
 		for i := range periods {
 			f.straggler.paused.Store(i >= pauseBegins && i < pauseBegins+pausedFor)
-			if err := f.runPeriod(ctx, i+1, period); err != nil {
+			delays := &distribution{}
+			if err := f.runPeriod(ctx, i+1, period, delays); err != nil {
 				return err
 			}
+			tails = append(tails, delays.at(.99))
 		}
+		first, last := tails[:periods/3], tails[periods-periods/3:]
+		f.printf("p99 of the periods: %.0f to %.0f ms in the first third, %.0f to %.0f ms in the last",
+			slices.Min(first), slices.Max(first), slices.Min(last), slices.Max(last))
 		return f.await(ctx, "the group that fell behind", func() bool { return f.straggler.read.Load() >= f.written.Load() })
 	})
 }
 
-func (f *fleet) runPeriod(ctx context.Context, number int, d time.Duration) error {
+func (f *fleet) runPeriod(ctx context.Context, number int, d time.Duration, delays *distribution) error {
 	var records int64
-	delays := &distribution{}
 	cpu, elapsed, servers, err := f.usage(func() (err error) {
 		records, err = f.run(ctx, d, delays)
 		return err
@@ -60,8 +70,8 @@ func (f *fleet) runPeriod(ctx context.Context, number int, d time.Duration) erro
 	}
 	var deleted int64
 	starts.Each(func(start kadm.ListedOffset) { deleted += start.Offset })
-	f.printf("period %d of %d: %.1f MB/s, to the consumers %v; records: %d behind, %d deleted; servers: %.2f cores, RSS %.0f MB in all",
+	f.report(fmt.Sprintf("period %d of %d: %.1f MB/s, to the consumers %v; records: %d behind, %d deleted; servers: %.2f cores, RSS %.0f MB in all",
 		number, periods, throughput(records*int64(f.size), elapsed).value, delays, f.written.Load()-f.straggler.read.Load(), deleted,
-		cores(cpu, elapsed).value, mb(servers.RSS))
+		cores(cpu, elapsed).value, mb(servers.RSS)))
 	return nil
 }

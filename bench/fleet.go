@@ -186,9 +186,11 @@ func (f *fleet) describe(m measured) {
 	each := figure{value: float64(m.servers.Written) / float64(bytes*int64(f.replication)), unit: writtenUnit, less: true}
 	speed, busy := throughput(bytes, m.elapsed), cores(m.cpu, m.elapsed)
 	figures := []figure{speed, p99(m.latency), cpuPerMB(m.cpu, bytes), m.diskWrites(), each}
+	rate := "full speed"
 	if f.rate > 0 {
+		rate = fmt.Sprintf("%d/s", f.rate)
 		figures = []figure{p50(m.latency), p99(m.latency), busy.asMain(), m.diskWrites()}
 	}
-	f.report(fmt.Sprintf("fleet (%d producers, %d groups, %s): %.1f MB/s, to the consumers %v; servers: %.2f written for each byte, %.1f cpu-ms/MB, %.2f cores, %.0f disk writes/s",
-		f.producers, f.groups, f.params(), speed.value, m.latency, each.value, cpuPerMB(m.cpu, bytes).value, busy.value, m.diskWrites().value), figures...)
+	f.report(fmt.Sprintf("fleet (%s, %d producers, %d groups, %s): %.1f MB/s, to the consumers %v; servers: %.2f written for each byte, %.1f cpu-ms/MB, %.2f cores; whole machine: %.0f disk writes/s",
+		rate, f.producers, f.groups, f.params(), speed.value, m.latency, each.value, cpuPerMB(m.cpu, bytes).value, busy.value, m.diskWrites().value), figures...)
 }

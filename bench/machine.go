@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,6 +57,29 @@ func diskSpeed(dir string) (float64, time.Duration, error) {
 		return 0, 0, fmt.Errorf("measuring the disk: %w", err)
 	}
 	return float64(bytes) / took.Seconds(), tookSmall / time.Duration(small/4096), nil
+}
+
+// describeDisk puts the results of diskSpeed into words.
+func describeDisk(speed float64, sync time.Duration) string {
+	return fmt.Sprintf("the disk writes %.0f MB/s directly, 1 MiB at a time, and makes 4 KiB durable in %.2f ms", speed/1e6, sync.Seconds()*1e3)
+}
+
+func printDisk(dir string) error {
+	speed, sync, err := diskSpeed(dir)
+	if err == nil {
+		fmt.Printf("in %s %s\n", filepath.Dir(dir), describeDisk(speed, sync))
+	}
+	return err
+}
+
+// scratchDir makes an empty directory below parent, or among the temporary files if that is empty. The
+// caller removes it.
+func scratchDir(parent string) (string, error) {
+	parent = cmp.Or(parent, os.TempDir())
+	if err := os.MkdirAll(parent, 0o755); err != nil {
+		return "", err
+	}
+	return os.MkdirTemp(parent, "chronik-bench")
 }
 
 // needSpace fails if the disk of dir has less than need bytes left.

@@ -6,7 +6,7 @@
 //	go run ./bench -rows produce,latency -rounds 5 compare
 //
 // Without -brokers it builds and starts three nodes on the loopback interface, with their data
-// below -dir, and stops them at the end. Each line of output has a workload, its parameters and the
+// below -dir, and removes both at the end. Each line of output has a workload, its parameters and the
 // measured figures.
 //
 // compare starts Apache Kafka and NATS JetStream beside Chronik, and prints a table in Markdown.
@@ -19,10 +19,8 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"os/signal"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -47,8 +45,12 @@ type bench struct {
 	figures      []figure // the workload's results
 }
 
-// report prints a line about a workload, and keeps its figures for compare.
+// report prints a line about a workload, and keeps its figures for compare. The servers' costs
+// end the line, and are left out if their processes are not known.
 func (b *bench) report(text string, figures ...figure) {
+	if b.cluster == nil && len(b.pids) == 0 {
+		text, _, _ = strings.Cut(text, "; servers: ")
+	}
 	b.printf("%s", text)
 	b.figures = figures
 }
@@ -112,7 +114,7 @@ func main() {
 	var o options
 	flag.StringVar(&p.brokers, "brokers", "", "bootstrap servers of a running cluster; if empty, start one")
 	flag.StringVar(&p.pids, "pids", "", "process ids of the running cluster's servers, to measure their CPU and memory")
-	flag.StringVar(&p.dir, "dir", "", "directory for the data of the nodes; if empty, a temporary one")
+	flag.StringVar(&p.dir, "dir", "", "directory below which the nodes keep their data until the end; if empty, that for temporary files")
 	flag.IntVar(&p.nodes, "nodes", 3, "nodes to start")
 	flag.StringVar(&p.server, "server", "", "a chronik-server to start; if empty, build this checkout's")
 	flag.StringVar(&p.serverFlags, "server-flags", "", "flags for every server, separated by spaces")
@@ -125,11 +127,10 @@ func main() {
 	flag.DurationVar(&p.warmUp, "warm-up", 3*time.Minute, "how long compare has Kafka work before it measures, and then up to three times as long until its latency is steady; the other systems get a sixth of it")
 	flag.DurationVar(&p.limit, "limit", 30*time.Minute, "how long compare may take; a row that would take longer is skipped")
 	o.register(flag.CommandLine)
-	flag.Usage = usage
-	flag.Parse()
+	parseFlags()
 	p.set = map[string]string{}
 	flag.Visit(func(f *flag.Flag) { p.set[f.Name] = f.Value.String() })
-	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, cancel := harness.UntilInterrupted()
 	defer cancel()
 	if err := p.run(ctx, flag.Args()); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
@@ -138,11 +139,26 @@ func main() {
 	}
 }
 
+// parseFlags ends the program after -h or a bad flag. The usage is so long that it would hide an error.
+func parseFlags() {
+	flag.CommandLine.Init("bench", flag.ContinueOnError)
+	flag.Usage = func() {}
+	switch err := flag.CommandLine.Parse(os.Args[1:]); {
+	case errors.Is(err, flag.ErrHelp):
+		usage()
+		os.Exit(0)
+	case err != nil:
+		fmt.Fprintln(os.Stderr, "bench -h lists the flags and workloads")
+		os.Exit(2)
+	}
+}
+
 func usage() {
-	fmt.Fprintln(os.Stderr, "bench [flags] workload...\nbench [flags] compare\nbench [flags] growth")
+	fmt.Fprintln(os.Stderr, "bench [flags] workload...\nbench [flags] compare\nbench [flags] growth\nbench [-dir DIR] disk")
 	for _, w := range workloads {
 		fmt.Fprintf(os.Stderr, "  %-13s %s\n", w.name, w.what)
 	}
+	fmt.Fprintf(os.Stderr, "  %-13s measures how fast the disk of -dir writes and syncs\n", "disk")
 	fmt.Fprintf(os.Stderr, "  %-13s measures how figures grow with partitions, data and groups, and writes a plot to -plot\n", "growth")
 	fmt.Fprintf(os.Stderr, "  %-13s measures rows on Chronik, Apache Kafka and NATS JetStream in turns, and prints a table\nrows, each of which is a workload too:\n", "compare")
 	for _, r := range rows {
@@ -168,15 +184,23 @@ func (p *program) run(ctx context.Context, names []string) error {
 		return err
 	}
 	var todo []row
+	var alone string // a command that is no workload
 	for _, name := range names {
 		if strings.HasPrefix(name, "-") {
 			return fmt.Errorf("put %s and the other flags before %s", name, names[0])
 		}
+		if name == "compare" || name == "growth" || name == "disk" {
+			alone = name
+			continue
+		}
 		r, err := named(name)
-		if err != nil && name != "compare" && name != "growth" {
+		if err != nil {
 			return err
 		}
 		todo, p.tls = append(todo, r), p.tls || r.tls
+	}
+	if alone != "" && (len(names) > 1 || p.brokers != "") {
+		return fmt.Errorf("run %s alone, without workloads or -brokers", alone)
 	}
 	b := &bench{printf: func(format string, args ...any) { fmt.Printf(format+"\n", args...) }}
 	if p.caching {
@@ -191,23 +215,22 @@ func (p *program) run(ctx context.Context, names []string) error {
 		}
 		return b.runAll(ctx, todo, p.set)
 	}
-	if p.dir == "" {
-		tmp, err := os.MkdirTemp("", "chronik-bench")
-		if err != nil {
-			return err
-		}
-		defer os.RemoveAll(tmp)
-		p.dir = tmp
-	} else if err := os.MkdirAll(p.dir, 0o755); err != nil {
+	dir, err := scratchDir(p.dir)
+	if err != nil {
 		return fmt.Errorf("-dir: %w", err)
 	}
+	defer os.RemoveAll(dir)
+	p.dir = dir
+	if alone == "disk" {
+		return printDisk(dir)
+	}
+	fmt.Fprintf(os.Stderr, "preparing nodes in %s, which may take a minute or two\n", dir)
 	if p.server == "" {
-		var err error
 		if p.server, err = harness.Build(ctx, p.dir); err != nil {
 			return err
 		}
 	}
-	switch names[0] {
+	switch alone {
 	case "compare":
 		return p.compare(ctx)
 	case "growth":
@@ -262,7 +285,11 @@ func (b *bench) runAll(ctx context.Context, todo []row, set map[string]string) (
 				return err
 			}
 		}
-		if err := workload(r.workload())(b, ctx); err != nil {
+		err := workload(r.workload())(b, ctx)
+		if b.cluster == nil {
+			err = errors.Join(err, b.cleanUp(ctx))
+		}
+		if err != nil {
 			return fmt.Errorf("%s: %w", r.name, err)
 		}
 		if err := b.removeTopics(ctx); err != nil { // the next one needs the space

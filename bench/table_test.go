@@ -88,6 +88,7 @@ func TestBadArgumentsAreRefusedBeforeAnythingStarts(t *testing.T) {
 	for _, c := range []struct{ duration, dir, names, want string }{
 		{"0s", "", "compare", "such as 10s"}, {"-3s", "", "produce", "such as 10s"},
 		{"1s", "", "compare -rows produce", "before compare"}, {"1s", "main.go", "compare", "-dir"},
+		{"1s", "", "produce compare", "run compare alone"}, {"1s", "", "disk produce", "run disk alone"},
 	} {
 		p := program{dir: c.dir, server: "absent", set: map[string]string{"duration": c.duration}}
 		if err := p.run(t.Context(), strings.Fields(c.names)); err == nil || !strings.Contains(err.Error(), c.want) {

@@ -84,9 +84,9 @@ func (b *bench) produce(ctx context.Context) error {
 	if b.disk > 0 {
 		figures = append(figures, figure{value: 100 * float64(m.servers.Written) / m.elapsed.Seconds() / b.disk, unit: "% of the disk"})
 	}
-	b.report(fmt.Sprintf("produce (%s%s): %.1f MB/s, %.0f records/s, %s; servers: %.2f written for each byte, %.1f cpu-ms/MB, %.2f cores, %.0f disk writes/s, RSS %.0f MB in all (peak %.0f)", who, b.params(),
+	b.report(fmt.Sprintf("produce (%s%s): %.1f MB/s, %.0f records/s, %s; servers: %.2f written for each byte, %.1f cpu-ms/MB, %.2f cores, RSS %.0f MB in all (peak %.0f); whole machine: %.0f disk writes/s", who, b.params(),
 		mb(bytes)/m.elapsed.Seconds(), float64(m.done)/m.elapsed.Seconds(), m.latency, each.value, float64(m.cpu.Milliseconds())/mb(bytes),
-		m.cpu.Seconds()/m.elapsed.Seconds(), m.diskWrites().value, mb(m.servers.RSS), mb(m.servers.PeakRSS)), figures...)
+		m.cpu.Seconds()/m.elapsed.Seconds(), mb(m.servers.RSS), mb(m.servers.PeakRSS), m.diskWrites().value), figures...)
 	return nil
 }
 

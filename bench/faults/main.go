@@ -17,12 +17,13 @@ import (
 	"maps"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/chronik-go/chronik/test/harness"
 )
 
 // table is a set of measurements with the same columns.
@@ -70,7 +71,7 @@ func main() {
 	flag.BoolVar(&o.group, "group", false, "in the table sick, the consumer is in a group that this node coordinates")
 	flag.StringVar(&o.trialDir, "trial-dir", "", "set by the program when it starts itself for one row")
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := harness.UntilInterrupted()
 	err := run(ctx, o, flag.Args())
 	stop()
 	if err != nil {
