@@ -36,8 +36,8 @@ func TestABackupDoesNotWaitForATransactionOfALostSource(t *testing.T) {
 	}
 }
 
-// restoreCopy backs the topic "t" up, and restores it as "u".
-func (l *linked) restoreCopy() {
+// backUp makes the backup "b".
+func (l *linked) backUp() {
 	l.until(func() error { return l.Execute(adminapi.BucketCommand{Create: "b"}) })
 	l.until(func() error {
 		if all, _, _ := objformat.ListBackups(context.Background(), l.w.Config.Store); len(all) != 1 || all[0].State != objformat.Done {
@@ -45,6 +45,11 @@ func (l *linked) restoreCopy() {
 		}
 		return nil
 	})
+}
+
+// restoreCopy backs the topic "t" up, and restores it as "u".
+func (l *linked) restoreCopy() {
+	l.backUp()
 	l.until(func() error { return l.Execute(adminapi.BucketCommand{Restore: "t", From: "b", As: "u"}) })
 }
 

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 	"time"
@@ -27,12 +28,17 @@ func (s *Service) manifest(img *metadata.Image) (objformat.Manifest, error) {
 			continue
 		}
 		t := img.Topics.At(name)
+		mirror, err := json.Marshal(t.Mirror)
+		if err != nil {
+			return objformat.Manifest{}, err
+		}
 		topics = append(topics, objformat.Topic{
 			Name:        name,
 			ID:          t.ID,
 			Configs:     t.Configs,
 			Replication: len(t.Partitions[0].Target()),
 			Partitions:  make([]objformat.Pin, len(t.Partitions)),
+			Mirror:      mirror,
 		})
 	}
 	rest := *img

@@ -84,31 +84,24 @@ func (s savedMetadata) addTo(img *metadata.Image) *metadata.Image {
 	for id, configs := range s.img.GroupConfigs.All() {
 		b.PutGroupConfigs(id, configs)
 	}
-	s.updateLinks(b, img)
 	s.deleteOtherTopics(b, img)
 	reserved := img.Reserved()
+	var leftToLinks []string
 	for _, t := range s.topics {
 		known := img.Topics.At(t.Name)
 		// Links create their mirrors again, and bring them up to date.
 		ofLink := known == nil && reserved(t.Name) && !metadata.IsInternal(t.Name) || known != nil && known.Mirror.ReadOnly()
-		if !ofLink {
-			b.PutTopic(updatedTopic(b, known, t))
+		promotion, writable := promotionOf(t)
+		if ofLink && !writable {
+			leftToLinks = append(leftToLinks, t.Name)
+			continue
 		}
+		next := updatedTopic(b, known, t)
+		next.Mirror = cmp.Or(promotion, next.Mirror)
+		b.PutTopic(next)
 	}
+	s.updateLinks(b, img, leftToLinks)
 	return b.Build()
-}
-
-// updateLinks tells the links of img which of the saved ACLs and configs they have copied. Otherwise
-// these would stay after the source has removed them.
-func (s savedMetadata) updateLinks(b *metadata.Builder, img *metadata.Image) {
-	for name, known := range img.Links {
-		if saved := s.img.Links[name]; saved != nil && saved.Cluster == known.Cluster {
-			next := *known
-			next.Copied = saved.Copied
-			next.GroupConfigs = saved.GroupConfigs
-			b.PutLink(name, &next)
-		}
-	}
 }
 
 // deleteOtherTopics deletes the topics of img that were deleted later, because the saved ACLs may no

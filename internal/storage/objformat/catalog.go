@@ -2,6 +2,7 @@ package objformat
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"math"
@@ -145,6 +146,9 @@ type Topic struct {
 	Replication int
 	// Partitions are zero outside of backups: their newest lists count.
 	Partitions []Pin
+	// Mirror is the topic's metadata.Mirror, which is null if it has never been one. Only recoveries
+	// read it, and release 0.4.0 leaves it out.
+	Mirror json.RawMessage `json:",omitempty"`
 }
 
 // Pin describes a Saved.
