@@ -32,9 +32,11 @@ func TestABackupDoesNotWaitForATransactionOfALostSource(t *testing.T) {
 			l.restoreCopy()
 			l.require(l.produce("u", 0, 0) == stable, "the restored topic does not end at offset %d", stable)
 			l.compare(l.replicas(3, "u", 0, stable+1)[0], p, stable)
-		}, func(c *engine.Config) { withStore(c, engine.RandStreams(1)(6), nil, config.Remote{}) })
+		}, withBucket)
 	}
 }
+
+func withBucket(c *engine.Config) { withStore(c, engine.RandStreams(1)(6), nil, config.Remote{}) }
 
 // backUp makes the backup "b".
 func (l *linked) backUp() {
@@ -76,5 +78,5 @@ func TestARestoredTieredMirrorHidesItsFillers(t *testing.T) {
 			}
 			return err
 		})
-	}, func(c *engine.Config) { withStore(c, engine.RandStreams(1)(6), nil, config.Remote{}) })
+	}, withBucket)
 }

@@ -1,25 +1,25 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
-	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/sim/engine"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/sim/source"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
-// withoutThird runs missed while node 3 is down, backs the cluster up, and recovers it from that node alone.
+// withoutThird runs missed while node 3 is down, and then recovers the cluster from that node alone.
 func (l *linked) withoutThird(missed func()) {
 	nodes := l.w.Nodes
 	l.Sleep(time.Second)
 	nodes[2].Kill()
 	l.w.Members = nodes[:2]
 	missed()
-	l.backUp()
 	nodes[0].Kill()
 	nodes[1].Kill()
 	l.w.Members = nodes[2:]
@@ -44,13 +44,47 @@ func TestARecoveryKeepsAPromotionThatItsSurvivorHasMissed(t *testing.T) {
 					if c.unlinked {
 						l.execute(adminapi.LinkCommand{Verb: "delete"}, "")
 					}
+					l.backUp()
 				})
 				l.compare(l.replicas(1, "t", 0, end)[0], p, p.End)
 				next := l.produce("t", 0, 0)
 				l.require(next == end, "the topic continues at offset %d, and not at %d", next, end)
 				gone := len(l.w.LatestImage().Links) == 0
 				l.require(gone == c.unlinked, "the link is gone: %v", gone)
-			}, func(c *engine.Config) { withStore(c, engine.RandStreams(1)(6), nil, config.Remote{}) })
+				if !gone {
+					l.awaitStatus("Waits:}")
+					difference := l.execute(adminapi.LinkCommand{Verb: "verify", Topics: []string{"t"}}, "").Compared.Difference
+					l.require(difference == "", "verify says: %s", difference)
+				}
+			}, withBucket)
 		})
 	}
+}
+
+// The bucket has the metadata within moments, but the records of a topic only after a backup.
+func TestAPromotedTopicWhoseRecordsAreLostIsCopiedAgain(t *testing.T) {
+	mirrored(t, "delete", func(l *linked, known *source.Partition) {
+		known.Write(2)
+		l.replicas(3, "t", 0, known.End)
+		var late *source.Partition
+		l.withoutThird(func() {
+			known.Finish(2, true)
+			late = l.source.Create("late", "delete", 0)
+			writeBatches(late, 10)
+			l.promote("t", false, 0)
+			l.promote("late", false, 0)
+			l.until(func() error {
+				m, err := objformat.ManifestOf(t.Context(), l.w.Config.Store, objformat.Newest)
+				if err != nil {
+					return err
+				}
+				if img, err := controller.DecodeImage(m.Image); err != nil || img.Index < l.w.LatestImage().Index {
+					return errors.New("the bucket lacks the promotions")
+				}
+				return nil
+			})
+		})
+		l.compare(l.replicas(1, "t", 0, known.End)[0], known, known.End)
+		l.compare(l.replicas(1, "late", 0, late.End)[0], late, late.End)
+	}, withBucket)
 }

@@ -69,7 +69,12 @@ func mirrorStatus(t *metadata.Topic, all reports, withPartitions bool) adminapi.
 			break // The partition was added after the promotion.
 		}
 		r, ok := all.of(t, p.Index)
-		if !ok {
+		_, led := all[p.Group]
+		switch {
+		case ok:
+		case led && !t.Mirror.ReadOnly(): // A recovery has taken the partition from the bucket.
+			r = report{Copied: t.Mirror.Ends[p.Index]}
+		default:
 			r = report{Copied: -1, Progress: adminapi.Progress{Waits: "no leader in this cluster reports on it"}}
 		}
 		if withPartitions {

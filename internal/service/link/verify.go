@@ -79,6 +79,8 @@ func (v *verifier) compareBounds(ctx context.Context, from int64, sourcePartitio
 	c.End = v.p.LastStable()
 	if at := v.p.Mirror().Position(); at.Closed != 0 {
 		c.End = min(c.End, at.Copied)
+	} else if m := v.topic.Mirror; !m.ReadOnly() && int(v.p.Index()) < len(m.Ends) {
+		c.End = min(c.End, m.Ends[v.p.Index()]) // A recovery has taken the partition from the bucket.
 	}
 	start, err := v.sourceOffset(ctx, logStart)
 	if err != nil {

@@ -16,6 +16,9 @@ import (
 type savedMetadata struct {
 	img    *metadata.Image // without topics
 	topics []objformat.Topic
+	// released has the topics that the survivors would leave to a link, but that are no mirrors: each with
+	// its promotion, or with nil if it has never been a mirror.
+	released map[string]*metadata.Mirror
 }
 
 // withBucket returns the survivors' metadata with the later changes that the bucket knows. Otherwise a
@@ -44,6 +47,7 @@ func (f *Founding) withBucket(ctx context.Context, img *metadata.Image) *metadat
 			failure = cmp.Or(failure, err)
 		case saved.follows(img):
 			f.Logger.Warn("the bucket has later topics, configs, users and ACLs than the survivors, and the recovery takes them", "from", name)
+			saved.released = f.releasedTopics(ctx, img, saved.topics)
 			img = saved.addTo(img)
 		}
 	}
@@ -85,18 +89,16 @@ func (s savedMetadata) addTo(img *metadata.Image) *metadata.Image {
 		b.PutGroupConfigs(id, configs)
 	}
 	s.deleteOtherTopics(b, img)
-	reserved := img.Reserved()
+	ofLink := ofLinks(img)
 	var leftToLinks []string
 	for _, t := range s.topics {
-		known := img.Topics.At(t.Name)
-		// Links create their mirrors again, and bring them up to date.
-		ofLink := known == nil && reserved(t.Name) && !metadata.IsInternal(t.Name) || known != nil && known.Mirror.ReadOnly()
-		promotion, writable := promotionOf(t)
-		if ofLink && !writable {
+		promotion, released := s.released[t.Name]
+		if ofLink(t.Name) && !released {
+			// Links create their mirrors again, and bring them up to date.
 			leftToLinks = append(leftToLinks, t.Name)
 			continue
 		}
-		next := updatedTopic(b, known, t)
+		next := updatedTopic(b, img.Topics.At(t.Name), t)
 		next.Mirror = cmp.Or(promotion, next.Mirror)
 		b.PutTopic(next)
 	}

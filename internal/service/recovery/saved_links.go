@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"context"
 	"encoding/json"
 	"slices"
 
@@ -8,14 +9,88 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
-// promotionOf says whether clients could write to a saved topic, so that no source has its records.
-// That is not known of a topic that release 0.4.0 has saved. promotion is nil unless the topic is a
-// promoted mirror.
-func promotionOf(t objformat.Topic) (promotion *metadata.Mirror, writable bool) {
-	if json.Unmarshal(t.Mirror, &promotion) != nil || promotion.ReadOnly() {
-		return nil, false
+// ofLinks returns a test for the topics that are mirrors in img, or that its links would create.
+func ofLinks(img *metadata.Image) func(topic string) bool {
+	reserved := img.Reserved()
+	return func(topic string) bool {
+		if known := img.Topics.At(topic); known != nil {
+			return known.Mirror.ReadOnly()
+		}
+		return reserved(topic) && !metadata.IsInternal(topic)
 	}
-	return promotion, true
+}
+
+// releasedTopics returns savedMetadata.released for the survivors' metadata img.
+func (f *Founding) releasedTopics(ctx context.Context, img *metadata.Image, saved []objformat.Topic) map[string]*metadata.Mirror {
+	released := map[string]*metadata.Mirror{}
+	ofLink := ofLinks(img)
+	var promoted []objformat.Topic
+	for _, t := range saved {
+		var m *metadata.Mirror
+		// Release 0.4.0 does not say whether a topic is a mirror.
+		if !ofLink(t.Name) || json.Unmarshal(t.Mirror, &m) != nil || m.ReadOnly() {
+			continue
+		}
+		released[t.Name] = m
+		if m != nil {
+			promoted = append(promoted, t)
+		}
+	}
+	for i, ends := range f.savedEnds(ctx, promoted) {
+		name := promoted[i].Name
+		switch whole, written := compareWithPromotion(ends, released[name]); {
+		case whole:
+		case written:
+			f.Logger.Warn("a promoted topic may lack records that its former source still has", "topic", name)
+			released[name].Failed = true
+			released[name].Note = "after a recovery it may lack records that its former source still has"
+		default:
+			f.Logger.Warn("a promoted topic is a mirror again, because the bucket lacks its records: promote it again", "topic", name)
+			delete(released, name)
+		}
+	}
+	return released
+}
+
+// unknownEnd is the end of a list that can't be read.
+const unknownEnd = -1
+
+// savedEnds returns where the newest lists end, for each topic and partition.
+func (f *Founding) savedEnds(ctx context.Context, topics []objformat.Topic) [][]int64 {
+	type place struct{ topic, partition int }
+	var places []place
+	ends := make([][]int64, len(topics))
+	for i, t := range topics {
+		ends[i] = make([]int64, len(t.Partitions))
+		for p := range t.Partitions {
+			places = append(places, place{i, p})
+		}
+	}
+	_ = objformat.Parallel(f.Clock, len(places), parallelLookups, func(i int) error {
+		at := places[i]
+		saved, _, err := objformat.NewestList(ctx, f.Store, objformat.FolderOf(topics[at.topic].ID, int32(at.partition)))
+		if err != nil {
+			saved.List.End = unknownEnd
+		}
+		ends[at.topic][at.partition] = saved.List.End
+		return nil // One unreadable list must not hide the others.
+	})
+	return ends
+}
+
+// compareWithPromotion says whether lists with some ends have all that a topic had at its promotion,
+// and whether they may have records from after it. If neither holds, a mirror gets more records back.
+func compareWithPromotion(ends []int64, m *metadata.Mirror) (whole, written bool) {
+	whole = true
+	for i, end := range ends {
+		var promotedAt int64 // It is 0 for a partition that was added later.
+		if i < len(m.Ends) {
+			promotedAt = m.Ends[i] + m.Skip
+		}
+		whole = whole && end >= promotedAt
+		written = written || end > promotedAt || end == unknownEnd
+	}
+	return whole, written
 }
 
 // updateLinks tells the links of img which topics were promoted, and which of the saved ACLs and configs
@@ -35,6 +110,7 @@ func (s savedMetadata) updateLinks(b *metadata.Builder, img *metadata.Image, lef
 		case saved != nil && saved.Cluster == known.Cluster:
 			next := *known
 			next.Promoted = slices.Concat(known.Promoted, saved.Promoted)
+			next.Promoted = slices.DeleteFunc(next.Promoted, func(topic string) bool { return slices.Contains(left, topic) && copies(topic) })
 			slices.Sort(next.Promoted)
 			next.Promoted = slices.Compact(next.Promoted)
 			next.Copied = saved.Copied
