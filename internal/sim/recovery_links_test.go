@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -27,6 +28,19 @@ func (l *linked) withoutThird(missed func()) {
 	l.require(err == nil, "scheduling the recovery: %v", err)
 	nodes[2].Boot(-1, vfs.LoseUnsynced())
 	l.Sleep(10 * time.Second)
+}
+
+func (l *linked) awaitSavedImage() {
+	l.until(func() error {
+		m, err := objformat.ManifestOf(context.Background(), l.w.Config.Store, objformat.Newest)
+		if err != nil {
+			return err
+		}
+		if img, err := controller.DecodeImage(m.Image); err != nil || img.Index < l.w.LatestImage().Index {
+			return errors.New("the bucket lacks the latest metadata")
+		}
+		return nil
+	})
 }
 
 func TestARecoveryKeepsAPromotionThatItsSurvivorHasMissed(t *testing.T) {
@@ -73,18 +87,50 @@ func TestAPromotedTopicWhoseRecordsAreLostIsCopiedAgain(t *testing.T) {
 			writeBatches(late, 10)
 			l.promote("t", false, 0)
 			l.promote("late", false, 0)
-			l.until(func() error {
-				m, err := objformat.ManifestOf(t.Context(), l.w.Config.Store, objformat.Newest)
-				if err != nil {
-					return err
-				}
-				if img, err := controller.DecodeImage(m.Image); err != nil || img.Index < l.w.LatestImage().Index {
-					return errors.New("the bucket lacks the promotions")
-				}
-				return nil
-			})
+			l.awaitSavedImage()
 		})
+		l.execute(adminapi.LinkCommand{Verb: "resume"}, "")
 		l.compare(l.replicas(1, "t", 0, known.End)[0], known, known.End)
 		l.compare(l.replicas(1, "late", 0, late.End)[0], late, late.End)
 	}, withBucket)
+}
+
+func TestARecoveredTopicDoesNotFollowAFormerSourceThatWasEmptied(t *testing.T) {
+	for _, unlinked := range []bool{false, true} {
+		mirrored(t, "delete", func(l *linked, p *source.Partition) {
+			l.withoutThird(func() {
+				l.promote("t", false, 0)
+				if unlinked {
+					l.execute(adminapi.LinkCommand{Verb: "delete"}, "")
+				}
+				l.awaitSavedImage()
+				p.Trim(p.End)
+			})
+			l.Sleep(20 * time.Second)
+			l.promote("t", true, 0)
+			start := l.replicas(1, "t", 0, p.End)[0].LogStart()
+			l.require(start == 0, "the records below offset %d are deleted", start)
+		}, withBucket)
+	}
+}
+
+func TestARecoveryRepeatsAForcedPromotionWithTheRecordsOfABackup(t *testing.T) {
+	for _, name := range []string{"t", "late"} {
+		mirrored(t, "delete", func(l *linked, p *source.Partition) {
+			l.withoutThird(func() {
+				if name != "t" {
+					p = l.source.Create(name, "delete", 0)
+				}
+				writeBatches(p, 10)
+				l.replicas(2, name, 0, p.End)
+				l.backUp()
+				l.source.Down = true
+				l.promote(name, true, 1000)
+				l.awaitSavedImage()
+			})
+			next := l.produce(name, 0, 0)
+			l.require(next == p.End+1000, "%s continues at offset %d, and its source ends at %d", name, next, p.End)
+			l.compare(l.replicas(1, name, 0, next)[0], p, p.End)
+		}, withBucket)
+	}
 }

@@ -61,11 +61,12 @@ func (s *survey) compareWith(list *savedList) {
 }
 
 // needsList reports whether the bucket counts for the choice of a partition's log. It does not for a
-// mirror, because a list lacks the position in the source, and the link copies lost records again.
+// mirror that still copies, because a list lacks the position in the source, and the link copies lost
+// records again.
 func needsList(ref metadata.PartitionRef) bool {
 	rec := ref.Partition.Recovery
 	decided := rec.Import != nil || rec.WithoutBucket || rec.Stage == metadata.Settling
-	return !decided && !ref.Topic.Mirror.ReadOnly() && ref.Topic.Name != metadata.TransactionTopic
+	return !decided && !ref.Topic.Mirror.Follows() && ref.Topic.Name != metadata.TransactionTopic
 }
 
 // compareWithBucket completes the wanted surveys with their newest lists, or sets their bucketErr.

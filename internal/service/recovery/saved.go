@@ -98,6 +98,9 @@ func (s savedMetadata) addTo(img *metadata.Image) *metadata.Image {
 			leftToLinks = append(leftToLinks, t.Name)
 			continue
 		}
+		if promotion.ReadOnly() {
+			leftToLinks = append(leftToLinks, t.Name) // Its link ends the promotion.
+		}
 		next := updatedTopic(b, img.Topics.At(t.Name), t)
 		next.Mirror = cmp.Or(promotion, next.Mirror)
 		b.PutTopic(next)

@@ -44,8 +44,11 @@ func (f *Founding) releasedTopics(ctx context.Context, img *metadata.Image, save
 			f.Logger.Warn("a promoted topic may lack records that its former source still has", "topic", name)
 			released[name].Failed = true
 			released[name].Note = "after a recovery it may lack records that its former source still has"
+		case released[name].Forced:
+			// Its source is lost. The promotion ends again, with the best log, and leaves out its offsets again.
+			released[name].Stage = metadata.Promoting
 		default:
-			f.Logger.Warn("a promoted topic is a mirror again, because the bucket lacks its records: promote it again", "topic", name)
+			f.Logger.Warn("a promoted topic is a mirror again, because the bucket lacks its records: resume its link if the source has them, and promote it again", "topic", name)
 			delete(released, name)
 		}
 	}
@@ -96,28 +99,40 @@ func compareWithPromotion(ends []int64, m *metadata.Mirror) (whole, written bool
 // updateLinks tells the links of img which topics were promoted, and which of the saved ACLs and configs
 // they have copied. Otherwise these would stay after the source has removed them.
 //
-// It removes a link that was deleted later, unless the link is to bring one of the topics in left up to date.
+// left are the topics that need their links. A link that was deleted later is removed unless it is
+// needed. It is paused if it was deleted or one of these topics was promoted, because the source may
+// have been emptied since, and a mirror would follow that.
 func (s savedMetadata) updateLinks(b *metadata.Builder, img *metadata.Image, left []string) {
 	for name, known := range img.Links {
-		selects := known.Selects()
-		copies := func(topic string) bool {
-			if t := img.Topics.At(topic); t != nil {
-				return t.Mirror.Link == name
-			}
-			return selects(topic)
-		}
+		needed := topicsOfLink(img, name, left)
+		isNeeded := func(topic string) bool { return needed[topic] }
+		next := *known
 		switch saved := s.img.Links[name]; {
 		case saved != nil && saved.Cluster == known.Cluster:
-			next := *known
-			next.Promoted = slices.Concat(known.Promoted, saved.Promoted)
-			next.Promoted = slices.DeleteFunc(next.Promoted, func(topic string) bool { return slices.Contains(left, topic) && copies(topic) })
-			slices.Sort(next.Promoted)
-			next.Promoted = slices.Compact(next.Promoted)
+			promoted := slices.DeleteFunc(slices.Concat(known.Promoted, saved.Promoted), isNeeded)
+			slices.Sort(promoted)
+			next.Promoted = slices.Compact(promoted)
+			next.Paused = known.Paused || slices.ContainsFunc(saved.Promoted, isNeeded)
 			next.Copied = saved.Copied
 			next.GroupConfigs = saved.GroupConfigs
 			b.PutLink(name, &next)
-		case !slices.ContainsFunc(left, copies):
+		case len(needed) > 0:
+			next.Paused = true
+			b.PutLink(name, &next)
+		default:
 			b.PutLink(name, nil)
 		}
 	}
+}
+
+// topicsOfLink returns those of some topics that belong to a link of img. All of them pass ofLinks.
+func topicsOfLink(img *metadata.Image, link string, topics []string) map[string]bool {
+	selects := img.Links[link].Selects()
+	found := map[string]bool{}
+	for _, name := range topics {
+		if t := img.Topics.At(name); t != nil && t.Mirror.Link == link || t == nil && selects(name) {
+			found[name] = true
+		}
+	}
+	return found
 }
