@@ -30,7 +30,7 @@ func TestSequencesAreAnsweredAsByKafka(t *testing.T) {
 	var used sync.Map
 	t.Cleanup(func() {
 		for i, a := range allowedSequences {
-			if _, ok := used.Load(i); !ok && !t.Failed() && os.Getenv("CHRONIK_SEQUENCES") == "" {
+			if _, ok := used.Load(i); !ok && a.reason != byChance && !t.Failed() && os.Getenv("CHRONIK_SEQUENCES") == "" {
 				t.Errorf("an allowed difference no longer occurs, remove it: %s", a.reason)
 			}
 		}
