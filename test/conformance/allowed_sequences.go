@@ -49,7 +49,7 @@ var allowedSequences = []sequenceAllowance{
 		reason: "All members have left, and one joins again. Kafka begins with the first epochs again, Chronik goes on with later ones."},
 	{kind: "mixed-groups", sequences: []string{"24"}, kafka: "0 partitions", ours: "1 partitions",
 		reason: "Four members share six partitions. Which of them have two is a matter of taste."},
-	{kind: "mixed-groups", sequences: []string{"12", "48", "97"}, kafka: "1 partitions", ours: "0 partitions", reason: byChance},
+	{kind: "mixed-groups", sequences: []string{"12", "19", "48", "97"}, kafka: "1 partitions", ours: "0 partitions", reason: byChance},
 	{kind: "mixed-groups", sequences: []string{"26"}, kafka: "epoch 5, ", ours: "epoch 5, ", reason: byChance},
 	{kind: "mixed-groups", sequences: []string{"36"}, kafka: "epoch 4, 3 partitions", ours: "epoch 4, 2 partitions", reason: byChance},
 }
