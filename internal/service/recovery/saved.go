@@ -16,8 +16,8 @@ import (
 type savedMetadata struct {
 	img    *metadata.Image // without topics
 	topics []objformat.Topic
-	// released has the topics that the survivors would leave to a link, but that are no mirrors: each with
-	// its promotion, or with nil if it has never been a mirror.
+	// released has the topics that the survivors would leave to a link, but that no link is to copy.
+	// Each has its promotion, or nil if it has never been a mirror.
 	released map[string]*metadata.Mirror
 }
 

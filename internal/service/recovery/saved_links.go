@@ -20,7 +20,8 @@ func ofLinks(img *metadata.Image) func(topic string) bool {
 	}
 }
 
-// releasedTopics returns savedMetadata.released for the survivors' metadata img.
+// releasedTopics decides which saved topics no link is to copy, although the survivors' metadata img
+// would leave them to one. The result is for savedMetadata.released.
 func (f *Founding) releasedTopics(ctx context.Context, img *metadata.Image, saved []objformat.Topic) map[string]*metadata.Mirror {
 	released := map[string]*metadata.Mirror{}
 	ofLink := ofLinks(img)
