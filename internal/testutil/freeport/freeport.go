@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"sync"
@@ -86,14 +85,27 @@ func claimRun(dir string, base, n int) (ports []int, claims []*os.File, err erro
 			return ports, claims, err
 		}
 		claims = append(claims, f)
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-		if err != nil {
-			return ports, claims, nil
+		if free, err := isFree(port); !free {
+			return ports, claims, err
 		}
-		l.Close()
 		ports = append(ports, port)
 	}
 	return ports, claims, nil
+}
+
+// isFree reports whether a server could listen on a port. No process is forked meanwhile, because
+// it would keep the socket, and so the port, until its exec. Package net can't be used for this,
+// since it takes the same lock on macOS.
+func isFree(port int) (bool, error) {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	socket, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		return false, os.NewSyscallError("socket", err)
+	}
+	defer syscall.Close(socket)
+	err = syscall.Bind(socket, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}, Port: port})
+	return err == nil, nil
 }
 
 // claim locks a port's file; nil: another process, or this one, has it. The kernel lets go of the

@@ -1,9 +1,13 @@
 package freeport
 
 import (
+	"fmt"
+	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
+	"time"
 )
 
 // A port is given once, also while nobody listens on it: a server that is down between a kill and a
@@ -48,5 +52,50 @@ func TestLeasedPortsAreGivenBack(t *testing.T) {
 	}
 	if left, _ := filepath.Glob(filepath.Join(os.TempDir(), "*", "*")); len(left) > 0 {
 		t.Errorf("left behind: %v", left)
+	}
+}
+
+// A child process holds copies of all open sockets between its fork and its exec. The socket with
+// which a port was tried must not be among them, or the port is taken when its server starts.
+func TestPortsAreFreeWhileProcessesStart(t *testing.T) {
+	done := make(chan struct{})
+	defer func() { <-done }()
+	go func() {
+		defer close(done)
+		for range 300 {
+			if err := exec.Command("true").Run(); err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	}()
+	for {
+		ports, release, err := Lease(1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		conn, err := net.DialTimeout("tcp", fmt.Sprintf("127.0.0.1:%d", ports[0]), time.Second)
+		release()
+		if err == nil {
+			conn.Close()
+			t.Fatalf("port %d has a listener", ports[0])
+		}
+		select {
+		case <-done:
+			return
+		default:
+		}
+	}
+}
+
+func TestAPortWithAListenerIsNotGiven(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	ports, _, err := claimRun(t.TempDir(), l.Addr().(*net.TCPAddr).Port, 1)
+	if ports != nil || err != nil {
+		t.Errorf("got ports %v, and the error %v", ports, err)
 	}
 }
