@@ -94,7 +94,17 @@ func (OS) Lock(name string) (io.Closer, error) {
 		}
 		return nil, errors.Join(&fs.PathError{Op: "lock", Path: name, Err: err}, f.Close())
 	}
-	return f, nil
+	return heldLock{f}, nil
+}
+
+// heldLock is a file with a lock.
+type heldLock struct{ file *os.File }
+
+// Close ends the lock. Closing the file alone would not end it while a child process has a copy of
+// the descriptor, as each has between its fork and its exec.
+func (l heldLock) Close() error {
+	err := flock(l.file, syscall.LOCK_UN)
+	return errors.Join(err, l.file.Close())
 }
 
 // Locked reports whether a process holds the lock on name (FS.Lock). It does not create the file.
@@ -103,7 +113,7 @@ func (OS) Locked(name string) bool {
 	if err != nil {
 		return false
 	}
-	defer f.Close()
+	defer heldLock{f}.Close()
 	return flock(f, syscall.LOCK_SH) != nil // shared, so that callers do not see each other
 }
 

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 )
 
@@ -136,4 +138,33 @@ func TestLockedSeesALockButNoOtherCaller(t *testing.T) {
 		})
 	}
 	wg.Wait()
+}
+
+// A program that embeds a node may start processes while it restarts the node.
+func TestALockEndsWhileProcessesStart(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "LOCK")
+	var done atomic.Bool
+	var starter sync.WaitGroup
+	defer starter.Wait()
+	starter.Go(func() {
+		defer done.Store(true)
+		for range 300 {
+			if err := exec.Command("true").Run(); err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	})
+	for !done.Load() {
+		lock, err := OS{}.Lock(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := lock.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if (OS{}).Locked(name) {
+			t.Fatal("the file is still locked")
+		}
+	}
 }
