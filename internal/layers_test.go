@@ -77,6 +77,7 @@ var folders = []folder{
 		"controller/bootstrap":    {"controller", "metadata"},
 		"balancer":                {"controller", "gossip", "health", "metadata"},
 		"health":                  nil,
+		"timesync":                nil,
 	}},
 	{"partition", map[string][]string{
 		"share":     nil,

@@ -126,6 +126,26 @@ groups:
           description: >-
             Every write waits for the log. Look for other programs that use the disk, and at the kernel's log.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chroniklogstalls
+      - alert: ChronikClockSkew
+        expr: abs(chronik_clock_skew_seconds) > 5
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}'
+          description: >-
+            Check NTP on the machine. A cluster of three or more nodes tolerates one wrong clock.
+          runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikclockskew
+      - alert: ChronikClockJumped
+        expr: chronik_clock_deletion_postponed_seconds > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The clock of {{ $labels.instance }} has jumped ahead by more than a day, or the node was down that long'
+          description: >-
+            If the clock is wrong, correct it now. Records and committed offsets expire by the new time in {{ $value | humanizeDuration }}.
+          runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikclockjumped
   - name: chronik-load
     rules:
       - alert: ChronikNodeSick

@@ -18,6 +18,8 @@ const (
 	DefaultLeaderRacks = "default.leader.racks"
 	// Drain is set for a single node.
 	Drain = "node.drain"
+	// ClockJumpDelay postpones deletion in a small cluster after a clock jump.
+	ClockJumpDelay = "clock.jump.deletion.delay.ms"
 	// NodeVersion tells which build a node runs.
 	NodeVersion = "node.version"
 )
@@ -36,6 +38,9 @@ func balanceDefs() []*Def {
 			Doc: "Whether the nodes compare their speeds, and take leaderships and clients from one that is much slower than the others."},
 		{Name: SickNodeDelay, Type: Long, Default: "100", Min: 10, Max: 60_000, ForAll: true,
 			Doc: "How long entries must wait for a node's processor, disk or network before it can count as sick, in milliseconds."},
+		{Name: ClockJumpDelay, Type: Long, Default: "3600000", Min: 0, Max: math.MaxInt64, ForAll: true,
+			Doc: "How long a cluster of one or two nodes postpones deletion by age and offset expiry after a forward clock jump or a downtime " +
+				"of more than a day, in milliseconds. 0 turns this off."},
 		{Name: NodeVersion, Type: String, NullDefault: true, ReadOnly: true, Doc: "The version of Chronik that the node runs."},
 		{Name: Drain, Type: Boolean, Default: "false",
 			Doc: "Whether the node is to lead and hold nothing, so that it can be removed. It is set for a single node: `chronik cluster drain` does that."},

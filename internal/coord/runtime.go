@@ -86,6 +86,12 @@ func (r *Runtime) NextTick(every time.Duration) time.Duration { return r.Now().T
 // WallTime returns the time in ms since 1970, for records.
 func (r *Runtime) WallTime() int64 { return r.cfg.Clock.Now().UnixMilli() }
 
+// EarliestTime returns the time in ms since 1970 against which stored deadlines are checked.
+func (r *Runtime) EarliestTime() int64 { return clock.Earliest(r.cfg.Clock).UnixMilli() }
+
+// ExpiryTime returns the time in ms since 1970 by which unused state expires.
+func (r *Runtime) ExpiryTime() int64 { return clock.Expiry(r.cfg.Clock).UnixMilli() }
+
 // Wake makes Run call Observe soon. It is called when leaderships or the topic may have changed,
 // and does not block.
 func (r *Runtime) Wake() {

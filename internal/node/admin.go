@@ -160,3 +160,6 @@ func (i identities) broker() *broker.Broker {
 		return nil
 	}
 }
+
+// Now implements httpserver.Identities.
+func (i identities) Now() time.Time { return i.n.credentialTime() }

@@ -55,7 +55,7 @@ func (c *Core) newCleaner() *cleaner.Cleaner {
 // because an operator may have turned a topic's compaction off since. The lags of compaction and
 // the ages of tombstones also need a trusted clock.
 func (c *Core) cleanerSettings() cleaner.Settings {
-	current := c.configs.current() && c.configs.trustsClock()
+	current := c.configs.current() && c.timesync.Settled()
 	l := layers(c.cfg, c.configs.static, c.metadata.Image())
 	rate, _ := strconv.ParseFloat(l.BrokerValue(config.CleanerRate), 64) // the value was validated when it was set
 	return cleaner.Settings{

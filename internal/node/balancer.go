@@ -54,5 +54,3 @@ func (c *Core) report() *gossip.Report {
 	}
 	return r
 }
-
-func (c *Core) clocks() gossip.Clocks { return gossip.Clocks{Clock: c.env.Clock, Peers: c.env.Peers} }

@@ -117,7 +117,7 @@ func (t *tiers) open(c *Core) {
 	}
 	t.tier = tier.New(tuned(c.tune.Tier, cfg))
 	t.backups = backup.New(backup.Config{
-		Tier: t.tier, Controller: c.controller, Settings: c.cfg.Remote, Live: c.view.Live, Number: c.configs.number, TrustsClock: c.configs.trustsClock,
+		Tier: t.tier, Controller: c.controller, Settings: c.cfg.Remote, Live: c.view.Live, Number: c.configs.number, TrustsClock: c.timesync.Settled,
 		EarlierGroups: c.earlierGroups,
 		Leader: func(raftGroup uint64) int32 {
 			node, _ := c.view.Leader(raftGroup)

@@ -66,7 +66,9 @@ func (n *Node) readCertificates() error {
 	uses := certificateUses(n.cfg)
 	var errs []error
 	for _, dir := range slices.Sorted(maps.Keys(uses)) {
-		if s, err := certs.Open(dir, uses[dir], n.log); err != nil {
+		use := uses[dir]
+		use.Now = n.credentialTime
+		if s, err := certs.Open(dir, use, n.log); err != nil {
 			errs = append(errs, fmt.Errorf("certificates: %w", err))
 		} else {
 			n.certs.stores[dir] = s

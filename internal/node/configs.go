@@ -30,8 +30,6 @@ type configs struct {
 	// behind reports whether a peer has a later image. A node that can't reach the leader of the
 	// metadata stays behind, and may still lead partitions.
 	behind func() bool
-	// trustsClock reports whether this node's clock may decide that something is old.
-	trustsClock func() bool
 
 	mu              sync.RWMutex
 	index           uint64            // of the latest image seen
@@ -49,7 +47,7 @@ func newConfigs(cfg *config.Node, source metadata.Source) *configs {
 	static[config.NodeVersion], static[config.NodePorts] = version.This().Exact(), config.FormatPorts(cfg.Ports())
 	return &configs{
 		cfg: cfg, source: source, static: static, cache: map[uuid.UUID]cachedTopic{},
-		behind: func() bool { return false }, trustsClock: func() bool { return true },
+		behind: func() bool { return false },
 	}
 }
 
@@ -59,7 +57,7 @@ func layers(cfg *config.Node, static map[string]string, img *metadata.Image) con
 
 // topic returns a topic's current configuration, or the defaults if there is no such topic. While
 // the image is not current, the configuration gives up no records and no producers. An operator may
-// have changed these configs since. While the clock is not trusted, no record is too old.
+// have changed these configs since.
 func (c *configs) topic(name string) partition.TopicConfig {
 	current := c.current() // before the image is read
 	v := c.inImage(name)
@@ -68,8 +66,6 @@ func (c *configs) topic(name string) partition.TopicConfig {
 		v.Segment.RetentionBytes, v.Tiering.Local.Bytes = -1, -1
 		v.SyncWithin = 0
 		v.ProducerExpiry = math.MaxInt64 // With 0, partitions would forget the ages of producers.
-	}
-	if !current || !c.trustsClock() {
 		v.Segment.RetentionAge, v.Tiering.Local.Age = -1, -1
 	}
 	return v

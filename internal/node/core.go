@@ -19,6 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/gossip"
 	"github.com/chronik-go/chronik/internal/cluster/health"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/timesync"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/txn"
@@ -62,7 +63,7 @@ type CoreConfig struct {
 	// Identity is that of the data directory. It belongs to a cluster.
 	Identity   bootstrap.Identity
 	FS         vfs.FS
-	Clock      clock.Clock
+	Clock      clock.Clock // the machine's; the parts get the trusted clock
 	WAL        *wal.Log
 	Peers      Peers
 	Logger     *slog.Logger
@@ -161,6 +162,7 @@ type Core struct {
 	broker       *broker.Broker
 	reconciler   *reconcile.Reconciler
 	balancer     *balancer.Balancer
+	timesync     *timesync.Monitor
 	health       *health.Monitor
 	leaderCalls  *health.Calls // carries clients' requests to the leaders on other nodes
 	scrubber     *scrub.Scrubber
@@ -185,6 +187,8 @@ func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.memory.report = env.CleanerMemory
+	c.openClock()
+	env.Clock = c.env.Clock
 	if err := c.foundAgain(ctx); err != nil {
 		return nil, err
 	}
@@ -212,7 +216,6 @@ func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 		return nil, err
 	}
 	c.openBalancer()
-	c.configs.trustsClock = c.balancer.TrustsClock
 	c.space = diskspace.New(diskspace.Config{
 		FS: env.FS, Dir: c.cfg.DataDir, Clock: env.Clock, Logger: c.log, Reserve: c.tune.Reserve, Ballast: c.tune.Ballast,
 		Topics:   filepath.Join(c.cfg.DataDir, topicsName),
@@ -261,7 +264,7 @@ func (c *Core) Start() {
 	c.tasks.Go(c.preferLeaders)
 	c.tasks.Go(func() { c.health.Run(c.ctx) })
 	c.tasks.Go(func() { c.leaderCalls.Run(c.ctx) })
-	c.tasks.Go(func() { c.balancer.WatchClock(c.ctx) })
+	c.tasks.Go(func() { c.timesync.Run(c.ctx) })
 	c.tasks.Go(func() { c.space.Watch(c.ctx, c.reconciler.DiskWritable) })
 	c.tasks.Go(func() { c.coordinator.Run(c.ctx) })
 	c.tasks.Go(func() { c.transactions.Run(c.ctx) })

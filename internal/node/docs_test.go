@@ -24,7 +24,7 @@ const (
 // sections are the tables of the page. A metric is in the first one that has the longest beginning
 // of its name.
 var sections = map[string][]string{
-	"Cluster":      {"build_", "node_", "metadata_", "leaderships_", "raft_", "standstill_", "replicas_", "partitions"},
+	"Cluster":      {"build_", "node_", "clock_", "metadata_", "leaderships_", "raft_", "standstill_", "replicas_", "partitions"},
 	"Topics":       {"topic_"},
 	"Groups":       {"group_", "groups_", "share_"},
 	"Transactions": {"transactions_"},

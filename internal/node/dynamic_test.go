@@ -68,6 +68,7 @@ func dynamicProbes(n *testNode) map[string]struct {
 		config.CleanerStepBytes:               {"777", func() any { return core.cleanerSettings().StepBytes }},
 		config.CleanerBackoff:                 {"777", func() any { return core.cleanerSettings().Backoff }},
 		config.SickNodeDetection:              {"false", func() any { return core.sickThreshold() }},
+		config.ClockJumpDelay:                 {"777", func() any { return core.clockJumpDelay() }},
 		config.SickNodeDelay:                  {"777", func() any { return core.sickThreshold() }},
 		config.DefaultLeaderRacks: {"a", func() any {
 			return len(core.balancer.LeaderRacks(core.metadata.Image(), core.metadata.Image().Topics.At("t")))

@@ -25,7 +25,7 @@ func openGateway(n *Node, c *Core) error {
 	}
 	n.gateway = gateway.New(gateway.Config{
 		Broker: c.broker, Cluster: brokerView{c.view, c.configs, c.health}, LatestImage: c.controller.Read,
-		Topics: topicRules{c}, Registerer: n.reg,
+		Topics: topicRules{c}, Registerer: n.reg, Clock: c.Clock(),
 	})
 	cfg := apiConfig(n, c, n.cfg.HTTP)
 	s, err := httpserver.StartGateway(cfg, n.gateway)

@@ -14,9 +14,10 @@ func keepHistory(n *Node) {
 	case <-n.ctx.Done():
 	}
 	for n.ctx.Err() == nil {
-		RecordHistory(n, time.Now())
+		RecordHistory(n, n.Clock().Now())
+		now := n.Clock().Now()
 		select {
-		case <-time.After(time.Until(time.Now().Truncate(history.Step).Add(history.Step))):
+		case <-time.After(now.Truncate(history.Step).Add(history.Step).Sub(now)):
 		case <-n.ctx.Done():
 		}
 	}

@@ -45,6 +45,7 @@ func (c *Core) HandleDropped(peer int32, group, to uint64, snapshot bool) {
 
 // HandlePeerUp implements transport.Handler.
 func (c *Core) HandlePeerUp(peer int32) {
+	c.timesync.Wake()
 	c.view.PeerUp(peer)
 	c.raft.HandlePeerUp(peer)
 }
@@ -71,7 +72,7 @@ func (c *Core) registerCalls() {
 		return c.report().Encode(), nil
 	})
 	c.calls.Handle(rpc.MethodTime, func(context.Context, int32, []byte) ([]byte, error) {
-		return c.clocks().Tell(), nil
+		return c.timesync.Report(), nil
 	})
 	c.calls.Handle(rpc.MethodMembers, func(ctx context.Context, _ int32, body []byte) ([]byte, error) {
 		return c.reconciler.HandleMembers(ctx, body)

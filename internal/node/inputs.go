@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/config"
@@ -49,7 +50,7 @@ func (n *Node) readInputs() error {
 // cfg need not be valid. Doubts are sentences about failures that depend on the machine, on the user
 // or on the cluster's state, so that a server elsewhere may start all the same.
 func Check(cfg *config.Node, log *slog.Logger) (problems []config.Problem, doubts []string) {
-	n := &Node{cfg: cfg, log: log, fs: vfs.OS{}}
+	n := &Node{cfg: cfg, log: log, fs: vfs.OS{}, clock: clock.System{}}
 	found := func(flag string, err error, certain bool) {
 		switch {
 		case err == nil:

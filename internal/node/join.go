@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
@@ -78,7 +79,7 @@ func (c *Core) join(ctx context.Context) (r controller.Registered, err error) {
 			}
 		}
 		again = true
-		if err := c.clocks().Await(attempt, peers, c.stage); err != nil {
+		if err := c.timesync.AwaitAgreement(attempt, peers, c.stage); err != nil {
 			return err
 		}
 		r, err = ctl.Register(attempt, c.describe(at))
@@ -110,6 +111,12 @@ func (c *Core) Register(ctx context.Context, at []metadata.Endpoint) error {
 	if err != nil {
 		return err
 	}
+	c.timesync.Registered()
+	c.stage("a peer's time, to check this machine's clock")
+	if _, err := clock.Recv(c.env.Clock, ctx, c.timesync.Ready()); err != nil {
+		return err
+	}
+	c.stage("the cluster's metadata")
 	if err := c.tiers.registered(ctx, c); err != nil {
 		return err
 	}

@@ -69,6 +69,7 @@ func (c *Core) registerMetrics(reg prometheus.Registerer, health func() gossip.H
 	c.registerTopics(reg)
 	c.registerGroups(reg)
 	c.registerHealth(reg)
+	c.registerClock(reg)
 	c.registerShares(reg)
 	c.registerBucket(reg)
 	c.registerLinks(reg)

@@ -54,7 +54,7 @@ type Options struct {
 	Logger *slog.Logger
 	// FS has the data directory. Nil stands for the operating system's files.
 	FS vfs.FS
-	// Clock decides how old records are. Nil stands for the system's clock, which connections and
+	// Clock is the machine's clock. Nil stands for the system's clock, which connections and
 	// the write-ahead log use in any case.
 	Clock clock.Clock
 	// Console makes the pages that the admin address serves to people, and is closed before the

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
@@ -87,8 +88,8 @@ const maxRecordErrors = 64
 func (m *Manager) rules(cfg *TopicConfig) record.Rules {
 	r := record.Rules{Earliest: math.MinInt64, Latest: math.MaxInt64, Keys: cfg.RequireKeys, MaxFaults: maxRecordErrors}
 	if cfg.TimestampType == CreateTime {
-		now := m.cfg.Clock.Now().UnixMilli()
-		r.Earliest, r.Latest = satSub(now, cfg.TimestampBeforeMaxMs), satAdd(now, cfg.TimestampAfterMaxMs)
+		r.Earliest = satSub(clock.Earliest(m.cfg.Clock).UnixMilli(), cfg.TimestampBeforeMaxMs)
+		r.Latest = satAdd(clock.Latest(m.cfg.Clock).UnixMilli(), cfg.TimestampAfterMaxMs)
 	}
 	return r
 }

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/storage/segment"
 )
@@ -214,7 +215,7 @@ func (u *upkeep) maintain() {
 	if p.leading.Load() != 0 && !p.health.Diverged() { // wrong records have wrong times
 		if due := u.retentionAt.Add(p.m.cfg.Limits.RetentionInterval); !now.Before(due) {
 			u.retentionAt = now
-			if start := u.retention(now, &cfg); start > p.logStart.Load() {
+			if start := u.retention(clock.Expiry(p.m.cfg.Clock), &cfg); start > p.logStart.Load() {
 				p.submit(&commandProposal{p: p, kind: commandLogStart, arg: start})
 			}
 		}

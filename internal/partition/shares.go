@@ -220,7 +220,7 @@ func (s *Shares) openQueue(l *shareLead, group string, set share.Settings) (*sha
 // advance brings a queue's agenda up to date, if it has one.
 func (s *Shares) advance(q *shareQueue) {
 	if q.Settings.Any() {
-		q.Advance(s.p.m.cfg.Clock.Now().UnixMilli(), s.p.st.start)
+		q.Advance(clock.Earliest(s.p.m.cfg.Clock).UnixMilli(), s.p.st.start)
 	}
 }
 

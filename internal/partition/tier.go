@@ -194,7 +194,7 @@ func (t *Tier) offload() {
 	if t.List().Mode != objformat.Tiered || b == nil || !b.Usable() {
 		return
 	}
-	cfg, now := t.Config().Tiering, p.m.cfg.Clock.Now()
+	cfg, now := t.Config().Tiering, clock.Expiry(p.m.cfg.Clock)
 	_ = p.store.With(func(l *segment.Log) error {
 		start := int64(0)
 		if cfg.Offloads && !cfg.Paused {

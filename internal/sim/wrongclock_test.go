@@ -163,3 +163,55 @@ func TestRetentionGoesOnBesideLostNodesWithoutAVote(t *testing.T) {
 		t.Fatal("a record is kept for minutes, with a retention of five seconds")
 	}
 }
+
+// Each case has a record and a committed offset that are kept for a day.
+func TestNothingExpiresByOneWrongClock(t *testing.T) {
+	const year = 365 * 24 * time.Hour
+	for name, c := range map[string]struct {
+		nodes   int
+		skew    time.Duration
+		restart []int32 // the nodes that start again after all were killed
+	}{
+		"a single node jumps ahead":          {1, year, nil},
+		"a single node boots ahead":          {1, year, []int32{1}},
+		"one of two jumps ahead":             {2, year, nil},
+		"one of three jumps back":            {3, -year, nil},
+		"one of three boots behind":          {3, -year, []int32{1, 2, 3}},
+		"one boots ahead, and one is absent": {3, year, []int32{1, 2}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := trial{newScript(c.nodes, 1, func(s *settings) { s.segment.RetentionAge, s.retention = 24*time.Hour, 24*time.Hour }), t}
+			t.Cleanup(s.Close)
+			s.w.Config.Current = true
+			s.must(s.Run(time.Second))
+			s.must(s.Topic("t", 1, 1, "delete", 1))
+			_, err := s.Put(1, "t", "young")
+			s.must(err)
+			if c.skew < 0 {
+				s.w.Nodes[0].JumpClock(c.skew)
+			}
+			_, err = s.Keep("g", "t", 1)
+			s.must(err)
+			want, err := s.Offsets("g")
+			s.must(err)
+			for _, n := range s.w.Nodes {
+				if c.restart != nil {
+					s.Kill(n.ID)
+				}
+			}
+			s.w.Nodes[0].JumpClock(max(c.skew, 0))
+			for _, id := range c.restart {
+				s.w.Nodes[id-1].Boot(-1, vfs.LoseUnsynced())
+			}
+			s.must(s.Run(30 * time.Second))
+			if s.replica(s.w.Nodes[0], "t").LogStart() != 0 {
+				t.Error("the record was deleted")
+			}
+			if got, err := s.Offsets("g"); err != nil || got != want {
+				t.Errorf("the offsets are %q (%v), and were %q", got, err, want)
+			}
+			_, err = s.Put(1, "t", "later")
+			s.must(err)
+		})
+	}
+}

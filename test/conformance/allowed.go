@@ -115,6 +115,7 @@ var allowed = []allowance{
 	{keys: []int16{32}, paths: []string{"Resources.Configs[log.scrub.bytes.per.second]", "Resources.Configs[log.scrub.interval.ms]", "Resources.Configs[node.drain]", "Resources.Configs[node.version]", "Resources.Configs[node.ports]",
 		"Resources.Configs[auto.partition.balance.enable]", "Resources.Configs[auto.partition.balance.absence.ms]",
 		"Resources.Configs[sick.node.detection.enable]", "Resources.Configs[sick.node.delay.ms]", "Resources.Configs[default.leader.racks]",
+		"Resources.Configs[clock.jump.deletion.delay.ms]",
 		"Resources.Configs[backup.interval.ms]", "Resources.Configs[backup.keep]", "Resources.Configs[remote.upload.interval.ms]"},
 		reason: "These configs are Chronik's own."},
 	{keys: []int16{33}, paths: []string{""}, kafka: "error: no answer", steps: []string{"a topic twice"},

@@ -123,7 +123,7 @@ func (r *run) try(ctx context.Context, t *testing.T, f fault, lasting []string) 
 func start(ctx context.Context, t *testing.T) *run {
 	t.Helper()
 	dir := t.TempDir()
-	bin, err := harness.Build(ctx, dir)
+	bin, err := buildServer(ctx, dir)
 	if err != nil {
 		t.Fatal(err)
 	}

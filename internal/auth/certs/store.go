@@ -45,6 +45,7 @@ type Pair struct {
 	peers, clients *x509.CertPool
 	// Expires is when the node's certificate becomes invalid.
 	Expires time.Time
+	now     func() time.Time
 	revoked Revocations
 	// server is the configuration for clients. It is shared by all handshakes, so that clients can
 	// resume their sessions.
@@ -64,6 +65,8 @@ type Use struct {
 	// ClientCA is the path of a file with the authorities for clients. If it is empty, CAFile has
 	// them.
 	ClientCA string
+	// Now returns the time at which certificates must be valid. Nil stands for the machine's clock.
+	Now func() time.Time
 }
 
 // contents has the contents of a Store's files by their paths. A missing file has no entry.
@@ -84,6 +87,9 @@ type Store struct {
 
 // Open reads the certificates of a directory. The error says which file can't be used, and why.
 func Open(dir string, use Use, log *slog.Logger) (*Store, error) {
+	if use.Now == nil {
+		use.Now = time.Now
+	}
 	s := &Store{dir: dir, use: use, log: log}
 	files, err := s.files()
 	if err != nil {
@@ -160,7 +166,7 @@ func (c contents) pool(path string, authoritiesOnly bool) (*x509.CertPool, error
 }
 
 func (s *Store) parse(files contents) (p *Pair, err error) {
-	p = &Pair{}
+	p = &Pair{now: s.use.Now}
 	if p.peers, err = files.pool(s.path(CAFile), s.use.Peers); err != nil {
 		return nil, err
 	}
@@ -175,7 +181,7 @@ func (s *Store) parse(files contents) (p *Pair, err error) {
 		issuers = x509.NewCertPool()
 		issuers.AddCert(p.Leaf())
 	}
-	if err := verify(issuers, p.Leaf(), p.chain(), time.Now()); err != nil {
+	if err := verify(issuers, p.Leaf(), p.chain(), p.now()); err != nil {
 		return nil, fmt.Errorf("%s: %w", s.path(NodeFile), Explain(err))
 	}
 	if p.revoked, err = parseRevocations(files[s.path(RevokedFile)]); err != nil {
@@ -249,7 +255,7 @@ func (s *Store) Reload() error {
 
 // warn logs every day that the certificates in use must be renewed.
 func (s *Store) warn(p *Pair) {
-	if time.Until(p.Expires) >= renewBefore || time.Since(s.warned) < warnAgain {
+	if p.Expires.Sub(p.now()) >= renewBefore || time.Since(s.warned) < warnAgain {
 		return
 	}
 	s.warned = time.Now()
@@ -262,7 +268,7 @@ func (s *Store) warn(p *Pair) {
 }
 
 // Expired says whether the node's certificate was valid until now and is not any more.
-func (p *Pair) Expired() bool { return time.Now().After(p.Expires) }
+func (p *Pair) Expired() bool { return p.now().After(p.Expires) }
 
 // Check is Reload that logs the error.
 func (s *Store) Check() {

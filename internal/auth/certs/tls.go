@@ -28,7 +28,7 @@ func (p *Pair) serverConfig(auth ClientAuth) *tls.Config {
 		auth = NoCertificate // a browser would offer any certificate that it has, and be refused
 	}
 	return &tls.Config{
-		MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{p.Certificate}, ClientAuth: goAuth[auth], ClientCAs: p.clients,
+		MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{p.Certificate}, ClientAuth: goAuth[auth], ClientCAs: p.clients, Time: p.now,
 		DynamicRecordSizingDisabled: true, // answers are large, and clients read them whole
 	}
 }
@@ -85,7 +85,7 @@ func (s *Store) Peer(names Names, cs tls.ConnectionState) (int32, error) {
 	if len(cs.PeerCertificates) == 0 {
 		return 0, errors.New("the peer has shown no certificate")
 	}
-	if err := verify(s.Current().peers, cs.PeerCertificates[0], cs.PeerCertificates[1:], time.Now()); err != nil {
+	if err := verify(s.Current().peers, cs.PeerCertificates[0], cs.PeerCertificates[1:], s.use.Now()); err != nil {
 		return 0, Explain(err)
 	}
 	shown, now := cs.PeerCertificates[0], s.Current()

@@ -103,7 +103,7 @@ func Sleep(ctx context.Context, c Clock, d time.Duration) error {
 
 // WithTimeout is context.WithTimeout with the time of c.
 func WithTimeout(ctx context.Context, c Clock, d time.Duration) (context.Context, context.CancelFunc) {
-	if _, ok := c.(System); ok {
+	if hasSystemTimers(c) {
 		return context.WithTimeout(ctx, d)
 	}
 	inner, cancel := context.WithCancelCause(ctx)

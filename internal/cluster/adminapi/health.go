@@ -13,6 +13,21 @@ type Health struct {
 	Sick []Sickness `json:"sick,omitempty"`
 	// UnknownRacks are some of the racks that leader.racks or its default name, and no node has.
 	UnknownRacks []string `json:"unknown_racks,omitempty"`
+	// Clocks has the responding node and the peers that it reaches.
+	Clocks []Clock `json:"clocks,omitempty"`
+}
+
+// Clock describes the clock of a node's machine.
+type Clock struct {
+	Node int32 `json:"node"`
+	// SkewMillis is how far the clock is ahead of the cluster's time if Confirmed is set, and
+	// otherwise of the responding node's clock.
+	SkewMillis int64 `json:"skew_ms"`
+	Confirmed  bool  `json:"confirmed"`
+	// Wrong says that the skew is beyond the supported limit.
+	Wrong bool `json:"wrong"`
+	// PostponedMillis is how much longer the node postpones deletion by age after a clock jump.
+	PostponedMillis int64 `json:"postponed_ms"`
 }
 
 // Sickness says why a node leads only what the others can't.

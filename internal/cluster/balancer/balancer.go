@@ -11,7 +11,6 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
@@ -53,10 +52,6 @@ type Balancer struct {
 
 	unfit reasons
 	racks racksByTopic // only PreferLeaders uses it
-	// clockRight is when this node's clock was last found to be right. Nil: never, or it is wrong.
-	clockRight atomic.Pointer[time.Time]
-	// watchedSince is when WatchClock began.
-	watchedSince time.Time
 }
 
 const (

@@ -1,17 +1,11 @@
 package balancer
 
 import (
-	"context"
-	"errors"
 	"slices"
 	"sync"
-	"time"
 
-	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
-	"github.com/chronik-go/chronik/internal/cluster/gossip"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
-	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
 // reason says why a node should lead no Raft group while another node can.
@@ -66,70 +60,6 @@ func (b *Balancer) ImageChanged() {
 	}
 }
 
-// clockInterval is the time between two comparisons of this node's clock with the others', and
-// clockRetry that time while the clock is not trusted.
-const (
-	clockInterval = 30 * time.Second
-	clockRetry    = time.Second
-)
-
-// WatchClock calls CompareClock from time to time.
-func (b *Balancer) WatchClock(ctx context.Context) {
-	b.watchedSince = b.Clock.Now()
-	for {
-		b.CompareClock(ctx)
-		wait := clockInterval
-		if !b.TrustsClock() {
-			wait = clockRetry
-		}
-		if clock.Sleep(ctx, b.Clock, wait) != nil {
-			return
-		}
-	}
-}
-
-// TrustsClock reports whether this node's clock was found to be right, and has not jumped since. It
-// takes no lock.
-func (b *Balancer) TrustsClock() bool {
-	at := b.clockRight.Load()
-	return at != nil && !gossip.Jumped(*at, b.Clock.Now())
-}
-
-// CompareClock has this node lead nothing while its clock is wrong. If too few nodes answer, the
-// last result stays.
-func (b *Balancer) CompareClock(ctx context.Context) {
-	others := slices.DeleteFunc(b.View.LiveNodes(), func(id int32) bool { return id == b.Node })
-	now := b.Clock.Now()
-	err := gossip.Clocks{Clock: b.Clock, Peers: b.Peers}.Check(ctx, others)
-	switch unknown := errors.Is(err, gossip.ErrClocksUnknown); {
-	case unknown && len(b.Image().Nodes) > 2 && (len(others) > 0 || !b.runsAlone(ctx)):
-		return
-	case unknown, err == nil: // among one or two nodes, none can be outvoted
-		err = nil
-		b.clockRight.Store(&now)
-	default:
-		b.clockRight.Store(nil)
-	}
-	switch {
-	case !b.setUnfit(wrongClock, err != nil):
-	case err != nil:
-		b.Logger.Error("the node deletes no records by their age, and leads no partitions while others can", "reason", err)
-	default:
-		b.Logger.Info("the node's clock agrees with the others' again")
-	}
-}
-
-// runsAlone reports whether this node has the only vote on the metadata, and the others have had
-// time to connect. Such a node goes on for ever without them, as a cluster of one does.
-func (b *Balancer) runsAlone(ctx context.Context) bool {
-	r, ok := b.RaftGroups.Group(metadata.MetadataGroup)
-	if !ok || !r.Status().Ready || b.Clock.Now().Sub(b.watchedSince) < clockInterval {
-		return false
-	}
-	answer := make(chan bool, 1)
-	r.Configuration(func(c multiraft.Configuration, err error) {
-		answer <- err == nil && len(c.Voters) == 1 && len(c.Outgoing) == 0
-	})
-	alone, _ := clock.Recv(b.Clock, ctx, answer)
-	return alone
-}
+// WrongClock has this node lead nothing while its machine's clock is wrong. A leader uploads to object
+// storage, which checks that clock.
+func (b *Balancer) WrongClock(wrong bool) { b.setUnfit(wrongClock, wrong) }

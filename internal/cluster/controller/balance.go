@@ -61,7 +61,8 @@ func (c *Controller) Balance(ctx context.Context, use Usage) (more bool, err err
 		b.leaving, b.rested = leaving, time.Time{}
 	}
 	// An operator ordering moves has a goal, such as removing a node that is still there.
-	ordered := now.Sub(time.Unix(0, c.orderedAt.Load())) < c.cfg.ManualMovePause
+	orderedAt := c.orderedAt.Load()
+	ordered := orderedAt != nil && now.Sub(*orderedAt) < c.cfg.ManualMovePause
 	onlyEmpty := !enabled || ordered || now.Sub(b.since) < c.cfg.Settling
 	if onlyEmpty && len(leaving) == 0 || now.Sub(b.rested) < restInterval {
 		return false, nil

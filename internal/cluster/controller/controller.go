@@ -153,7 +153,7 @@ type Controller struct {
 
 	answers lastAnswers // Step alone uses them
 
-	orderedAt atomic.Int64 // when a client has last ordered moves, in ns since 1970
+	orderedAt atomic.Pointer[time.Time] // when a client has last ordered moves; nil if never
 
 	// The goroutine that calls Grow and Balance alone uses these.
 	growth    growth

@@ -99,7 +99,7 @@ func (r *round) reassign(d *decision, w *controllerpb.AskReassign, mark metadata
 		return nil
 	}
 	if d.planned == nil {
-		r.c.orderedAt.Store(r.c.cfg.Clock.Now().UnixNano())
+		r.c.orderedAt.Store(new(r.c.cfg.Clock.Now()))
 	}
 	return &controllerpb.Command{Op: &controllerpb.Command_ChangeReplicas{ChangeReplicas: op}}
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
@@ -141,7 +142,7 @@ func (r *round) changeUsers(d *decision, ask *controllerpb.AskChangeUsers, mark 
 			return nil, 0, nil
 		}
 		if l := ch.EndLogin; l != nil {
-			op.EndedLogins, op.Now = append(op.EndedLogins, l), r.c.cfg.Clock.Now().Unix()
+			op.EndedLogins, op.Now = append(op.EndedLogins, l), clock.Expiry(r.c.cfg.Clock).Unix()
 			return nil, proto.Size(l) + 12, nil
 		}
 		if older != nil {

@@ -108,8 +108,6 @@ type Config struct {
 	Read func(done func(error))
 	// HidesTopics says whether some members may not know of all topics. nil: they may.
 	HidesTopics func() bool
-	// TrustsClock says whether offsets may expire by the time of Clock. nil: they may.
-	TrustsClock func() bool
 	// Join asks the coordinator of a transactional id whether a partition of __consumer_offsets
 	// belongs to the producer's transaction. done is called once, on any goroutine, with the number
 	// of that transaction or with an error, as in partition.ManagerConfig. nil: offsets can't be

@@ -629,8 +629,7 @@ func (s *shard) expire() {
 		s.identifyTopics()
 	}
 	s.dropUnknownTopics()
-	now, retention := s.coordinator.WallTime(), s.coordinator.cfg.Settings.OffsetsRetention.Milliseconds()
-	trusted := s.coordinator.cfg.TrustsClock == nil || s.coordinator.cfg.TrustsClock()
+	now, retention := s.coordinator.ExpiryTime(), s.coordinator.cfg.Settings.OffsetsRetention.Milliseconds()
 	cameBack := s.cameBackAt(now)
 	for _, g := range s.sorted() {
 		if g.deleting {
@@ -659,7 +658,7 @@ func (s *shard) expire() {
 			if cameBack > o.committed { // Its later commits may be lost.
 				until = max(until, cameBack+retention)
 			}
-			if trusted && unused && now >= until {
+			if unused && now >= until {
 				gone = append(gone, tp)
 			}
 		}

@@ -44,8 +44,6 @@ type Config struct {
 	// transaction stays within it, because a coordinator of an earlier release can't end a larger
 	// one.
 	MaxMessageBytes func() int
-	// TrustsClock says whether transactional ids may expire by the time of Clock. nil: they may.
-	TrustsClock func() bool
 	// Recovering is metadata.Image.Recovering. It may be nil unless Settle is called.
 	Recovering func(topic string, index int32) bool
 }

@@ -30,6 +30,8 @@ type world struct {
 	topic   uuid.UUID     // that of the topic to which producers write
 	away    bool          // the partitions do not answer
 	ahead   time.Duration // of the first node's clock
+	// postponed is how far the first node's expiry time lags.
+	postponed time.Duration
 }
 
 // firstClock is the clock of the first node.
@@ -38,7 +40,10 @@ type firstClock struct {
 	w *world
 }
 
-func (c firstClock) Now() time.Time { return c.Sim.Now().Add(c.w.ahead) }
+func (c firstClock) Now() time.Time      { return c.Sim.Now().Add(c.w.ahead) }
+func (c firstClock) Earliest() time.Time { return c.Now() }
+func (c firstClock) Latest() time.Time   { return c.Now() }
+func (c firstClock) Expiry() time.Time   { return c.Now().Add(-c.w.postponed) }
 
 // marker is one that a partition was sent.
 type marker struct {

@@ -95,10 +95,7 @@ func (s *shard) add(id string) *transaction {
 
 // expire deletes the ids that were not used for a long time and have no transaction.
 func (s *shard) expire() {
-	before := s.coordinator.WallTime() - s.coordinator.cfg.Settings.Expiration.Milliseconds()
-	if trusts := s.coordinator.cfg.TrustsClock; trusts != nil && !trusts() {
-		return
-	}
+	before := s.coordinator.ExpiryTime() - s.coordinator.cfg.Settings.Expiration.Milliseconds()
 	var records []coord.Record
 	var gone []*transaction
 	for _, t := range s.sorted() {

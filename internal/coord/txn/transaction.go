@@ -134,7 +134,7 @@ func (s *shard) entered(t *transaction) {
 	case t.state == Ongoing:
 		// The start is by the clock of the node that coordinated then, which may have been ahead of
 		// this one's.
-		left := min(max(t.started+int64(t.timeout)-s.coordinator.WallTime(), 0), int64(t.timeout))
+		left := min(max(t.started+int64(t.timeout)-s.coordinator.EarliestTime(), 0), int64(t.timeout))
 		s.SetTimerNoLater(&t.timeoutTimer, s.coordinator.Now()+time.Duration(left)*time.Millisecond)
 	case t.state.ends():
 		s.StopTimer(&t.timeoutTimer)

@@ -290,9 +290,9 @@ func TestUsedUpEpochsLeadToANewProducerID(t *testing.T) {
 	w.join("a", p, false, 1).is(ErrUnknownProducer)
 }
 
-func TestNoIDExpiresByAClockThatIsNotTrusted(t *testing.T) {
+func TestNoIDExpiresWhileDeletionIsPostponed(t *testing.T) {
 	w := newWorld(t, 1)
-	w.nodes[0].cfg.TrustsClock = func() bool { return false }
+	w.postponed = 2 * defaultSettings().Expiration
 	w.init("idle", anew).ok()
 	w.clock.Advance(defaultSettings().Expiration + 2*defaultSettings().ExpireInterval)
 	w.stateIs("idle", Empty)

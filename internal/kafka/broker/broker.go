@@ -66,6 +66,8 @@ type Config struct {
 	TransactionsTopic InternalTopic
 	// Quorum returns the local replica of the metadata group, nil while there is none.
 	Quorum func() Quorum
+	// Clocks describes the clocks of the nodes. It may be nil.
+	Clocks func() []adminapi.Clock
 	// Undecided lists the metadata changes in this node's log that it does not know to be
 	// committed. May be nil.
 	Undecided func() []string

@@ -186,6 +186,9 @@ func (b *Broker) describeHealth(rc *request.Context, asked, answer *kmsg.Tags) {
 		}
 		out.Sick = append(out.Sick, s)
 	}
+	if b.cfg.Clocks != nil {
+		out.Clocks = b.cfg.Clocks()
+	}
 	adminapi.Put(answer, adminapi.HealthTag, out)
 }
 

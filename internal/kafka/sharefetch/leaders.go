@@ -33,7 +33,7 @@ func (e *Engine) change(c *group.ShareCall, each []error) {
 	}
 	cfg := e.config(img, c.Group)
 	call := proxy.ShareCall{Group: c.Group, Stamp: share.Stamp{Log: log.Group, Term: c.Term, Sequence: c.Sequence}, Committed: cfg.Committed}
-	call.Timestamp, _ = config.ResetTimestamp(cfg.String(config.ShareOffsetReset), e.env.Clock.Now())
+	call.Timestamp, _ = config.ResetTimestamp(cfg.String(config.ShareOffsetReset), clock.Earliest(e.env.Clock))
 	call.Finished = map[uint64]share.Finished{}
 	var asked []int
 	for i, ch := range c.Changes {

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/health"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/server"
@@ -35,6 +36,8 @@ type Config struct {
 	LatestImage func(context.Context) (*metadata.Image, error)
 	Topics      Topics
 	Registerer  prometheus.Registerer
+	// Clock gives records their timestamps, and resolves relative times.
+	Clock clock.Clock
 }
 
 // Cluster is the part of request.Cluster that the gateway needs.

@@ -54,7 +54,7 @@ func (in *input) unreadable(err error) error {
 }
 
 func serveWrite(x *exchange) error {
-	common, err := commonFields(x.query, x.r.Header, time.Now())
+	common, err := commonFields(x.query, x.r.Header, x.g.cfg.Clock.Now())
 	if err != nil {
 		return err
 	}

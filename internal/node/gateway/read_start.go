@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/chronik-go/chronik/internal/storage/notation"
 )
@@ -22,7 +21,7 @@ func (r *reader) firstCursor() (*cursor, error) {
 	} else if query.Has("cursor") { // A script that has lost its cursor must not skip to the end.
 		return nil, malformed("the cursor is empty: add from, which says where to begin without one")
 	}
-	position, err := parseFrom(from, time.Now())
+	position, err := parseFrom(from, r.x.g.cfg.Clock.Now())
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +86,7 @@ func (r *reader) seek(c *cursor, to notation.Position) error {
 	for i := range c.places {
 		p := &c.places[i]
 		var inside bool
-		p.offset, inside = to.In(notation.Extent{Start: starts[i].Offset, End: ends[i].Offset}, later[i].Offset, time.Now())
+		p.offset, inside = to.In(notation.Extent{Start: starts[i].Offset, End: ends[i].Offset}, later[i].Offset, r.x.g.cfg.Clock.Now())
 		p.epoch = ends[i].LeaderEpoch
 		found = found || inside
 	}

@@ -39,7 +39,7 @@ func (x *exchange) write(in *input) ([]outcome, error) {
 		return nil, Refuse(http.StatusUnprocessableEntity, "the body has no records")
 	}
 	x.memory.set(in.size)
-	highest, now := anyPartition, time.Now()
+	highest, now := anyPartition, x.g.cfg.Clock.Now()
 	for _, r := range in.records {
 		highest = max(highest, r.Partition)
 		if r.Timestamp.IsZero() {

@@ -46,6 +46,8 @@ type Identities interface {
 	ByPassword(ctx context.Context, user, password string) error
 	// ByToken returns the principal of an identity provider's token, and the token's end.
 	ByToken(ctx context.Context, token string) (auth.Principal, time.Time, error)
+	// Now returns the time against which a token's end is checked.
+	Now() time.Time
 	// Super says whether a principal is a super user.
 	Super(auth.Principal) bool
 }

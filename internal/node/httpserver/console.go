@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"time"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
@@ -113,7 +112,7 @@ func (g *guard) proven(v *Visitor, r *http.Request, refuses Proofs) error {
 			return errNoTokens
 		}
 		v.Certificate, how = who.Name(), "token"
-		v.Valid = func() bool { return time.Now().Before(ends) }
+		v.Valid = func() bool { return g.identities.Now().Before(ends) }
 	} else {
 		if secure == nil || refuses.Certificates || len(secure.ConnectionState().PeerCertificates) == 0 {
 			return nil

@@ -48,6 +48,8 @@ func (people) ByPassword(_ context.Context, user, password string) error {
 	return nil
 }
 
+func (people) Now() time.Time { return time.Now() }
+
 func (people) ByToken(_ context.Context, token string) (auth.Principal, time.Time, error) {
 	if token != "alices" {
 		return "", time.Time{}, errors.New("it is of no key")

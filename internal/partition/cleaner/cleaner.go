@@ -157,7 +157,7 @@ func (c *Cleaner) Close() {
 // Step does the next piece of work, if the rate allows it, and returns how long to wait before the
 // next step.
 func (c *Cleaner) Step() (wait time.Duration) {
-	set, now := c.cfg.Settings(), c.cfg.Clock.Now()
+	set, now := c.cfg.Settings(), clock.Expiry(c.cfg.Clock)
 	set.Backoff = max(set.Backoff, minBackoff)
 	rate := max(set.BytesPerSecond, 1)
 	if c.cfg.Full != nil && c.cfg.Full() {

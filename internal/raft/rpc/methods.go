@@ -9,7 +9,7 @@ const (
 	MethodController uint16 = 0x0301
 	// MethodReport has no request. The answer is the node's gossip.Report.
 	MethodReport uint16 = 0x0302
-	// MethodTime has no request. The answer is the node's time, as a varint of milliseconds since 1970.
+	// MethodTime has no request. The answer is the node's time (timesync.Monitor.Report).
 	MethodTime uint16 = 0x0303
 	// MethodMembers asks the leader of a Raft group for its members (reconcile.Reconciler.HandleMembers).
 	MethodMembers uint16 = 0x0304

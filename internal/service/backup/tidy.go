@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
@@ -115,7 +116,7 @@ func (s *Service) planTidy(ctx context.Context) (tidyPlan, error) {
 // oldLeftovers returns the keys that deleted backups have left. It omits those of backups that began
 // within Grace, because keepNewest may be about to list them.
 func (s *Service) oldLeftovers(ctx context.Context) ([]string, error) {
-	firstYoung := objformat.Backups + objformat.Backup{Began: s.clock.Now().Add(-s.Tier.Grace)}.ID()
+	firstYoung := objformat.Backups + objformat.Backup{Began: clock.Expiry(s.clock).Add(-s.Tier.Grace)}.ID()
 	_, leftovers, err := objformat.ListBackups(ctx, s.store)
 	return slices.DeleteFunc(leftovers, func(key string) bool { return key >= firstYoung }), err
 }
@@ -145,7 +146,7 @@ func (s *Service) clearTopic(ctx context.Context, id uuid.UUID) error {
 	if err != nil {
 		return err
 	}
-	if !clearable(note, s.clock.Now(), s.Tier.DeleteDelay) {
+	if !clearable(note, clock.Expiry(s.clock), s.Tier.DeleteDelay) {
 		return nil
 	}
 	folder := objformat.Topics + id.String() + "/"

@@ -154,6 +154,9 @@ type Config struct {
 	// OpenAtOnce is how many calls of Partitions.Open may run at the same time; 0 counts as 1.
 	OpenAtOnce int
 
+	// ClockReady is closed once the node may use its clock for timestamps. No replica is opened
+	// before that. It may be nil.
+	ClockReady <-chan struct{}
 	// Fail stops the node. It must not block.
 	Fail func(error)
 }

@@ -97,12 +97,27 @@ func newLocalReplicas(cfg *Config, replace func(raftGroup, replica uint64)) *loc
 }
 
 func (l *localReplicas) run(ctx context.Context) {
+	if !l.awaitClock(ctx) {
+		return
+	}
 	for {
 		l.reconcile(ctx, l.cfg.Metadata.Image())
 		if _, err := clock.Recv(l.cfg.Clock, ctx, l.wake); err != nil {
 			return
 		}
 	}
+}
+
+// awaitClock waits for Config.ClockReady, and meanwhile connects to the peers that know the time. It
+// returns false if ctx ends first.
+func (l *localReplicas) awaitClock(ctx context.Context) bool {
+	for l.cfg.ClockReady != nil && ctx.Err() == nil {
+		l.updatePeers(l.withLearned(l.cfg.Metadata.Image()))
+		if clock.Select(l.cfg.Clock, l.cfg.ClockReady, l.wake, ctx.Done()) == 0 {
+			break
+		}
+	}
+	return ctx.Err() == nil
 }
 
 // await returns once an image of index, or a later one, has been reconciled.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/storage/segment/seal"
@@ -13,7 +14,7 @@ import (
 // applyRetention moves the log start past the objects that the topic's retention removes. Once the
 // log starts in the local files, the partition does that by itself.
 func (j *job) applyRetention(ctx context.Context, cfg *partition.TopicConfig) error {
-	now := j.s.Clock.Now()
+	now := clock.Expiry(j.s.Clock)
 	list := j.t.List()
 	if !list.Serves() || j.isCut() || now.Before(j.retainAt) || j.t.LocalStart() <= j.p.LogStart() {
 		return nil
@@ -29,7 +30,7 @@ func (j *job) applyRetention(ctx context.Context, cfg *partition.TopicConfig) er
 		return start
 	})
 	if readErr == nil && retention.Age >= 0 && start < list.End {
-		j.warnOfFuture(view, start, now, cfg.Segment.Scheduled)
+		j.warnOfFuture(view, start, j.s.Clock.Now(), cfg.Segment.Scheduled)
 	}
 	// If a page could not be read, the objects before it go all the same.
 	trimErr := j.advanceLogStart(ctx, start)

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
@@ -73,7 +74,7 @@ func (j *job) scheduleSweep(ctx context.Context, cfg *partition.TopicConfig, pin
 	st := sweepState{
 		hasBase:       sw.base != nil,
 		baseAge:       now.Sub(sw.chosenAt),
-		held:          now.UnixMilli() < j.t.List().Hold,
+		held:          clock.Expiry(j.s.Clock).UnixMilli() < j.t.List().Hold,
 		wanted:        sw.wanted,
 		failed:        sw.failed,
 		backupDeleted: deletedBackups != sw.deletedBackups,

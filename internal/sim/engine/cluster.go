@@ -83,6 +83,7 @@ type Cluster struct {
 	scheduler
 	Config      Config
 	observer    Observer
+	wrongClock  wrongClock
 	Seed        uint64
 	sched       *rand.Rand // draws which worker runs next, and how long it takes
 	NetworkRand *rand.Rand // draws delays and losses
@@ -231,6 +232,7 @@ func (w *Cluster) StopAll() {
 func (w *Cluster) Heal() {
 	w.Healed = true
 	w.Log("healed")
+	w.CorrectClock()
 	w.Network.Each(func(l *Link) { l.Cut, l.HalfOpen, l.Delay, l.Loss = false, false, 0, 0 })
 	w.Network.Each(func(l *Link) { w.Network.check(l, w.Network.between(5*time.Millisecond, 100*time.Millisecond)) })
 	for _, n := range w.Nodes {

@@ -600,19 +600,5 @@ func moveCoordinator(w *Nemesis, r *rand.Rand) bool {
 	return true
 }
 
-// clockJump moves the wall clock of a machine forward or back. Raft only counts ticks, and is not
-// affected.
-func clockJump(w *Nemesis, r *rand.Rand) bool {
-	n := w.anyNode(r)
-	n.JumpClock(engine.Between(r, -time.Minute, time.Minute))
-	return true
-}
-
-// clockDrift makes the clock of a machine run too fast or too slow.
-func clockDrift(w *Nemesis, r *rand.Rand) bool {
-	w.anyNode(r).SetClockRate(uniform(r, 0.7, 0.6))
-	return true
-}
-
 // uniform draws a number from least to least+span. The conversion makes all processors round alike.
 func uniform(r *rand.Rand, least, span float64) float64 { return least + float64(span*r.Float64()) }

@@ -25,6 +25,7 @@ type operator struct {
 // operate begins a change.
 func (w *Nemesis) operate(ch *change, do func(o *operator)) {
 	w.Change = ch
+	w.CorrectClock() // A node with a wrong clock does not join, and a smaller cluster may not outvote it.
 	o := &operator{w: w, ch: ch}
 	o.Client = w.NewClient(func(*clients.Client) {
 		do(o)

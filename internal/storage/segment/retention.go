@@ -30,6 +30,7 @@ func (u Uploads) RecentStart(now time.Time, cfg Config) int64 {
 // retentionStart lets segments age from the time that since gives. It also returns a segment that
 // stays because that time is in the future, once.
 func retentionStart(l *Log, now int64, cfg Config, since func(*segment) int64) (start int64, future *segment, until int64) {
+	present := max(now, l.env.Clock.Now().UnixMilli()) // now lags while deletion is postponed.
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	start, rest := l.head.Start, int64(0)
@@ -44,7 +45,7 @@ func retentionStart(l *Log, now int64, cfg Config, since func(*segment) int64) (
 		case s.row.End.Pos == 0 && s.unsealed == nil:
 		case cfg.RetentionBytes >= 0 && rest >= cfg.RetentionBytes, cfg.RetentionAge >= 0 && age > cfg.RetentionAge.Milliseconds():
 			start = s.row.End.Offset
-		case cfg.RetentionAge >= 0 && -age > max(seal.PlausibleSpread, cfg.Scheduled.Milliseconds()) && !s.warned:
+		case cfg.RetentionAge >= 0 && since(s)-present > max(seal.PlausibleSpread, cfg.Scheduled.Milliseconds()) && !s.warned:
 			s.warned = true
 			return start, s, s.time()
 		default:

@@ -155,7 +155,7 @@ func (l *Log) Step() (more bool) {
 	if cap(items) <= 1<<14 {
 		l.wr.items = items[:0]
 	}
-	l.committingSince.Store(0)
+	l.committingSince.Store(nil)
 	if err != nil {
 		l.fatal.Do(func() { l.opt.OnFatal(err) })
 	} else {
@@ -174,7 +174,7 @@ func (l *Log) take(carry []carried) (items []*item, seal, idle bool) {
 	defer l.mu.Unlock()
 	items, l.queue, l.wr.items = l.queue, l.wr.items, nil
 	if len(items) > 0 {
-		l.committingSince.Store(l.queueAt.UnixNano())
+		l.committingSince.Store(new(l.queueAt))
 	}
 	l.queued = 0
 	seal, idle = l.sealDue, l.idleDue

@@ -41,9 +41,9 @@ type Log struct {
 	back    background
 	cache   cache
 
-	committingSince atomic.Int64  // when the oldest write of the group commit under way was queued (UnixNano); 0: there is none
-	endHint         atomic.Uint64 // writer.end, for StepBackground
-	durableHint     atomic.Uint64 // writer.durable, for the Scrubber
+	committingSince atomic.Pointer[time.Time] // when the oldest write of the group commit under way was queued; nil: there is none
+	endHint         atomic.Uint64             // writer.end, for StepBackground
+	durableHint     atomic.Uint64             // writer.durable, for the Scrubber
 	stats           counters
 
 	started  bool // Start has been called; mu guards it
@@ -293,8 +293,8 @@ func (it *item) finish(err error) {
 // Stalled returns how long the oldest unfinished write has been waiting, 0 if there is none. More
 // than a second means that the disk is failing or overloaded.
 func (l *Log) Stalled() time.Duration {
-	if at := l.committingSince.Load(); at != 0 {
-		return max(0, l.opt.Clock.Now().Sub(time.Unix(0, at)))
+	if at := l.committingSince.Load(); at != nil {
+		return max(0, l.opt.Clock.Now().Sub(*at))
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

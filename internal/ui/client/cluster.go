@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
 // Cluster is a user's connection to a cluster.
@@ -17,6 +19,8 @@ type Cluster struct {
 	Admin  *kadm.Client
 	// Timeout is how long brokers may take to carry out a change.
 	Timeout time.Duration
+	// Clock gives records their timestamps, and resolves relative times. Nil stands for this machine's.
+	Clock clock.Clock
 	// Zone is the time zone of times without one, nil for this machine's.
 	Zone *time.Location
 	// Note takes remarks about an answer, which is valid without them. An empty text is no remark.
@@ -26,8 +30,12 @@ type Cluster struct {
 
 // now returns the time in the user's zone.
 func (s *Cluster) now() time.Time {
-	if s.Zone == nil {
-		return time.Now()
+	now := time.Now()
+	if s.Clock != nil {
+		now = s.Clock.Now()
 	}
-	return time.Now().In(s.Zone)
+	if s.Zone == nil {
+		return now
+	}
+	return now.In(s.Zone)
 }

@@ -174,6 +174,7 @@ func (o *Overview) Report() *Report {
 		}
 	}
 	o.judgeSick(j)
+	o.checkClocks(j)
 	o.judgeLeaderless(j, c)
 	c.judgeLacking(j)
 	if what := o.damage(); what != "" {

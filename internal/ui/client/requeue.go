@@ -256,7 +256,7 @@ func (r *requeuing) letter(ctx context.Context, letter *kgo.Record) error {
 		return nil
 	}
 	if r.producer != nil {
-		again := &kgo.Record{Topic: from.topic, Partition: from.partition, Key: job.Key, Value: job.Value, Headers: job.Headers}
+		again := &kgo.Record{Topic: from.topic, Partition: from.partition, Key: job.Key, Value: job.Value, Headers: job.Headers, Timestamp: r.now()}
 		if err := r.producer.ProduceSync(ctx, again).FirstErr(); err != nil {
 			return fmt.Errorf("writing to %s: %w", from.topic, err)
 		}

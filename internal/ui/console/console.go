@@ -29,6 +29,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/node/history"
 	"github.com/chronik-go/chronik/internal/node/httpserver"
 	"github.com/chronik-go/chronik/internal/schema/registry"
@@ -40,6 +41,8 @@ import (
 type Node interface {
 	ID() int32
 	ClusterID() string
+	// Clock is the node's trusted clock.
+	Clock() clock.Clock
 	// ConsoleBrokers is the address of this node in the form that the cluster's metadata have for
 	// the console: ID@HOST:PORT.
 	ConsoleBrokers() string
@@ -256,7 +259,7 @@ func (c *Console) with(w http.ResponseWriter, hr *http.Request, f func(*request)
 	}
 	defer c.people.put(p)
 	r.who = p
-	r.Cluster = &client.Cluster{Client: p.client, Admin: p.admin, Timeout: requestTime, Zone: r.zone, Note: func(text string) {
+	r.Cluster = &client.Cluster{Client: p.client, Admin: p.admin, Timeout: requestTime, Clock: c.node.Clock(), Zone: r.zone, Note: func(text string) {
 		if text != "" {
 			r.notes = append(r.notes, text)
 		}

@@ -59,7 +59,7 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t client.Topic) erro
 		case known && (unread[p] != nil || at < end.Offset):
 			from[p] = kgo.NewOffset().At(at)
 		case unread[p] != nil: // it is followed when it has a leader again
-			from[p] = kgo.NewOffset().AfterMilli(time.Now().UnixMilli())
+			from[p] = kgo.NewOffset().AfterMilli(r.Clock.Now().UnixMilli())
 		default:
 			from[p] = kgo.NewOffset().At(end.Offset)
 		}

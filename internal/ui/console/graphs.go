@@ -35,7 +35,7 @@ func (g graphs) Times() []time.Time {
 // graphsOf draws the traffic of topics, or a group's lag in them. The history knows no permissions,
 // so the cluster must have described all of them to the person during this request.
 func graphsOf(r *request, group string, topics ...string) *graphs {
-	g := &graphs{End: history.Latest(time.Now()), Step: history.Step.Seconds()}
+	g := &graphs{End: history.Latest(r.Clock.Now()), Step: history.Step.Seconds()}
 	a, lacking := r.console.node.History(r.ctx, history.Query{Group: group, Topics: topics, End: g.End})
 	if group != "" {
 		g.All = []graph{draw("Records behind", a.Lines[history.Lag][:], amount)}

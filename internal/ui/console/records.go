@@ -177,7 +177,7 @@ func newSelection(ctx context.Context, r *request) (s selection, err error) {
 	if from := strings.TrimSpace(r.FormValue("from")); strings.HasPrefix(from, "<") {
 		s.query.Before, err = r.before(s.topic.Name, from)
 	} else if from != "" {
-		if s.query.Position, err = client.ParsePosition(from, time.Now().In(r.zone)); err != nil {
+		if s.query.Position, err = client.ParsePosition(from, r.Clock.Now().In(r.zone)); err != nil {
 			err = failure{http.StatusBadRequest, err}
 		}
 	}
@@ -444,7 +444,7 @@ func writeRecord(r *request) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	rec := &kgo.Record{Topic: t.Name, Partition: -1, Value: []byte(r.FormValue("value"))}
+	rec := &kgo.Record{Topic: t.Name, Partition: -1, Timestamp: r.Clock.Now(), Value: []byte(r.FormValue("value"))}
 	if !wantsJSON(r.Request) { // browsers send each end of a line as CR LF
 		rec.Value = []byte(strings.ReplaceAll(r.FormValue("value"), "\r\n", "\n"))
 	}

@@ -1,0 +1,21 @@
+// Package timesync gives a node its trusted time, which is the source of every timestamp and
+// deadline that the node stores or acts on.
+//
+// The guarantee, from three nodes on: one wrong clock deletes, expires, aborts or delivers nothing
+// early, beyond a tolerance of one second plus a round trip between nodes.
+//
+// Trusted time advances with the machine's monotonic clock, so a jump of the wall clock does not
+// move it. Only a comparison with the peers' clocks does (vote.go). A node opens no partition before
+// its first comparison. If a node starts beside a single peer that has no trusted time either, and
+// their clocks differ, either of them may be right. The time is then an interval, as in Spanner's
+// TrueTime (Corbett et al., OSDI 2012): timestamps take its end, and deadlines its start.
+//
+// A cluster of one or two nodes can't outvote a clock, so its nodes follow their own. After a large
+// forward jump they postpone deletion by age (postpone.go). A file in the data directory reveals a
+// jump across a restart (file.go). It describes only this machine, so backups, standbys and
+// recoveries have no need of it.
+//
+// Within the package, each clock is represented by its offset from the steady time, which is the wall
+// time at the start of the process plus the monotonic time since. An offset stays constant for as
+// long as nobody sets that clock.
+package timesync

@@ -1,0 +1,101 @@
+package timesync
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+)
+
+const (
+	fileName     = "clock.json"
+	maxFileBytes = 4096
+	// saveInterval is the time between two writes of the file. postponedSaveInterval takes its place
+	// while deletion is postponed.
+	saveInterval          = 10 * time.Minute
+	postponedSaveInterval = time.Minute
+)
+
+// file is the stored form of an expiry.
+type file struct {
+	Time time.Time `json:"time"`
+	// ExpiryTime is earlier than Time while deletion is postponed.
+	ExpiryTime time.Time `json:"expiry_time"`
+	// PostponedMillis is for how much of the node's running time that has been so.
+	PostponedMillis int64 `json:"postponed_ms"`
+}
+
+// readFile returns the saved state, as if no time had passed since. ok is false if there is none.
+func (m *Monitor) readFile() (e expiry, ok bool) {
+	name := filepath.Join(m.cfg.Dir, fileName)
+	f, err := load(m.cfg.FS, name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return e, false
+	}
+	if err != nil {
+		m.cfg.Logger.Warn("can't read the time at which the node last ran, so a clock jump since then is not detected", "file", name, "error", err)
+		return e, false
+	}
+	started := m.source.started
+	e = expiry{offset: f.ExpiryTime.Sub(started), seen: f.Time.Sub(started)}
+	if f.ExpiryTime.Before(f.Time) {
+		e.jumpedAt = started.Add(-time.Duration(f.PostponedMillis) * time.Millisecond)
+	}
+	return e, true
+}
+
+func load(fsys vfs.FS, name string) (f file, err error) {
+	b, err := vfs.ReadFile(fsys, name, maxFileBytes)
+	if err != nil {
+		return f, err
+	}
+	if err := json.Unmarshal(b, &f); err != nil {
+		return f, err
+	}
+	if f.ExpiryTime.Unix() < 0 || f.Time.Before(f.ExpiryTime) || f.PostponedMillis < 0 {
+		return f, errors.New("its times are invalid")
+	}
+	return f, nil
+}
+
+func (m *Monitor) writeFile(e expiry) error {
+	now := m.cfg.Machine.Now()
+	steady := m.source.steady(now).UTC()
+	f := file{Time: steady.Add(e.seen), ExpiryTime: steady.Add(e.offset)}
+	if e.postponed() {
+		f.PostponedMillis = now.Sub(e.jumpedAt).Milliseconds()
+	}
+	b, err := json.Marshal(f)
+	if err != nil {
+		return err
+	}
+	return vfs.WriteFileAtomic(m.cfg.FS, filepath.Join(m.cfg.Dir, fileName), append(b, '\n'))
+}
+
+// keepSaving writes the file on request and at intervals, until ctx ends. An outdated file can only
+// postpone deletion without need, so a failed write is merely logged.
+func (m *Monitor) keepSaving(ctx context.Context) {
+	for {
+		pause := saveInterval
+		if m.source.state.Load().expiry.postponed() {
+			pause = postponedSaveInterval
+		}
+		due, stop := clock.After(m.cfg.Machine, pause)
+		clock.Select(m.cfg.Machine, due, m.save, ctx.Done())
+		stop()
+		st := m.source.state.Load()
+		if st.mode == following || st.confirmed {
+			if err := m.writeFile(st.expiry); err != nil {
+				m.cfg.Logger.Warn("can't save the node's time; it is tried again", "file", filepath.Join(m.cfg.Dir, fileName), "error", err)
+			}
+		}
+		if ctx.Err() != nil {
+			return
+		}
+	}
+}

@@ -1,0 +1,34 @@
+package faults
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/sim/engine"
+)
+
+// clockJump moves the wall clock of a machine forward or back. Any clock may jump by a minute, and one
+// at a time by up to twenty years.
+func clockJump(w *Nemesis, r *rand.Rand) bool {
+	const day = 24 * time.Hour
+	n := w.anyNode(r)
+	by := engine.Between(r, -time.Minute, time.Minute)
+	if r.IntN(4) == 0 || w.Change != nil && !w.Change.over {
+		n.JumpClock(by)
+		return true
+	}
+	if len(w.Members) < 3 {
+		// A small cluster follows its clocks. It is only safe from forward jumps of more than a day.
+		by += engine.Pick(r, 2*day, 365*day, 20*365*day)
+	} else {
+		by += engine.Pick(r, 2*time.Hour, 30*day, 365*day, 20*365*day) * engine.Pick[time.Duration](r, -1, 1)
+	}
+	w.SetWrongClock(n, by)
+	return true
+}
+
+// clockDrift makes the clock of a machine run too fast or too slow.
+func clockDrift(w *Nemesis, r *rand.Rand) bool {
+	w.anyNode(r).SetClockRate(uniform(r, 0.7, 0.6))
+	return true
+}
