@@ -13,7 +13,7 @@ import (
 // only its config may be left: a mix of the two is a state that neither has asked for.
 func TestTwoReplacementsOfTheConfigsForAllBrokersDoNotMix(t *testing.T) {
 	s := newTrial(t, 3)
-	s.serves(3)
+	s.serves(1)
 	answered := 0
 	for _, name := range []string{"log.retention.ms", "log.retention.bytes"} {
 		s.w.NewClient(func(c *clients.Client) {

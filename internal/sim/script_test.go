@@ -210,6 +210,11 @@ func (s *Script) Produce(node int32, topic, value string, id int64, epoch int16,
 }
 
 func (s *Script) send(node int32, topic string, b *record.Builder) (string, error) {
+	// A new cluster can have a topic before each of its nodes has finished starting.
+	n := s.w.Nodes[node-1]
+	if left := engine.Epoch.Add(time.Second).Sub(s.w.Clock.Now()); left > 0 && n.Up() && !n.Process.Registered {
+		s.w.Run(left, func() bool { return !n.Up() || n.Process.Registered })
+	}
 	return s.client(func(c *clients.Client) string {
 		k := c.Dial(node)
 		if k == nil {

@@ -145,7 +145,8 @@ func (m *Monitor) compare(ctx context.Context) {
 	case small:
 	case len(samples) > 0:
 		m.count(nodes, samples, true)
-	case registered && (slices.ContainsFunc(peers, m.cannotReport) || m.cfg.SoleVoter(ctx)):
+	case !registered || m.source.state.Load().confirmed:
+	case slices.ContainsFunc(peers, m.cannotReport) || m.cfg.SoleVoter(ctx):
 		m.followMachine()
 	}
 	st := *m.source.state.Load()

@@ -109,7 +109,7 @@ func (m *Monitor) askAll(ctx context.Context, nodes []int32, progress func([]sam
 	var mu sync.Mutex
 	calls := clock.Group{Clock: m.cfg.Machine}
 	for _, node := range nodes {
-		if m.cfg.Peers.PeerVersion(node) < transport.TimeVersion {
+		if m.cfg.Peers.PeerVersion(node) == 0 {
 			continue
 		}
 		calls.Go(func() {

@@ -39,7 +39,7 @@ func (w *Cluster) checkClocks() {
 	const slack = 30 * time.Minute // for the small jumps of all other clocks
 	now := w.Clock.Now().Round(0)
 	for _, n := range w.Members {
-		if !n.Up() || len(n.Process.Core.Partitions().Partitions()) == 0 {
+		if !n.Up() || n.Process.Core == nil || len(n.Process.Core.Partitions().Partitions()) == 0 {
 			continue
 		}
 		trusted := n.Process.Core.Clock()

@@ -13,7 +13,8 @@ func clockJump(w *Nemesis, r *rand.Rand) bool {
 	const day = 24 * time.Hour
 	n := w.anyNode(r)
 	by := engine.Between(r, -time.Minute, time.Minute)
-	if r.IntN(4) == 0 || w.Change != nil && !w.Change.over {
+	changing := w.Change != nil && !w.Change.over
+	if r.IntN(4) == 0 || changing || !w.Config.Current { // The first release does not report its time.
 		n.JumpClock(by)
 		return true
 	}
