@@ -33,6 +33,9 @@ type world struct {
 // unheardEvery is the distance between the seeds in which leaders go unheard.
 const unheardEvery = 20
 
+// The clockSeeds seeds from firstClockSeed on add clock jumps to their other faults.
+const firstClockSeed, clockSeeds = 4_000_000, 1_000_000
+
 func newWorld(o Options) *world {
 	if o.Recover {
 		return newDisasterWorld(o)
@@ -72,6 +75,9 @@ func newWorld(o Options) *world {
 		set.maxEntry, set.maxUnapplied, set.produceBytes = 2<<10, 64<<10, 32<<10
 		set.tick, set.walLimits = 20*ms, wal.Limits{} // many elections, and a history from which the old leader can continue
 		plan = faults.PlanUnheard(draw(11), plan, set.chaos, set.tick)
+	}
+	if o.Seed >= firstClockSeed && o.Seed < firstClockSeed+clockSeeds && !set.busy {
+		plan = append(plan, faults.PlanClockJumps(draw(31), set.chaos)...)
 	}
 	w := newWorldOf(o, set, plan)
 	if hasJobs(o) && !set.busy {

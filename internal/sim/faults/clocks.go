@@ -33,3 +33,12 @@ func clockDrift(w *Nemesis, r *rand.Rand) bool {
 	w.anyNode(r).SetClockRate(uniform(r, 0.7, 0.6))
 	return true
 }
+
+// PlanClockJumps draws several clock jumps, in addition to those of PlanFaults.
+func PlanClockJumps(r *rand.Rand, chaos time.Duration) (plan []Event) {
+	kind := &fault{name: "clock jump", strike: clockJump}
+	for range 4 {
+		plan = append(plan, Event{engine.UpTo(r, chaos), kind, r.Uint64()})
+	}
+	return plan
+}
