@@ -59,7 +59,9 @@ func endpoints(listeners []config.Listener, port func(l config.Listener) int32) 
 // serve registers the node with the cluster and opens the ports for clients. If the kernel chooses
 // a port they are bound first, because the registration names it. Clients then wait for the
 // registration, because the node's image may lack the permissions that are in force.
-func (n *Node) serve(c *Core) error {
+//
+// checked are the metadata for which the fence was checked.
+func (n *Node) serve(c *Core, checked *metadata.Image) error {
 	listeners := n.cfg.Listeners()
 	listen := func(open func() error) error {
 		if err := open(); err != nil {
@@ -75,6 +77,9 @@ func (n *Node) serve(c *Core) error {
 	}
 	at := endpoints(listeners, func(l config.Listener) int32 { return int32(n.kafka.server.Addr(l.Name).(*net.TCPAddr).Port) })
 	if err := c.Register(n.ctx, at); err != nil {
+		return err
+	}
+	if err := n.peers.recheckFence(checked, c.metadata.Image()); err != nil {
 		return err
 	}
 	declared := newDeclaration(n.cfg.Users, n.initialUsers, c.metadata.Image().Users)

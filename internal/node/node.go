@@ -189,6 +189,9 @@ func (n *Node) openDir() (err error) {
 	if n.id, err = bootstrap.Open(n.identityOptions()); err != nil {
 		return err
 	}
+	if err := n.id.CheckFence(dir); err != nil {
+		return err
+	}
 	if err := n.id.CheckOwner(n.fs, subdirs(n.cfg.DataDir)...); err != nil {
 		return err
 	}
@@ -295,7 +298,7 @@ func (n *Node) openLog() (err error) {
 }
 
 func (n *Node) openPeers() (err error) {
-	n.peers = &peers{node: n, configured: map[int32]string{}}
+	n.peers = &peers{node: n, configured: map[int32]string{}, invitations: make(chan bootstrap.Identity, 1)}
 	clusterID := func() string { return n.formation.Identity().ClusterID }
 	tc := transport.Config{
 		NodeID: n.cfg.ID(), ClusterID: clusterID, ClusterVersion: n.clusterVersion, Dir: n.id.Dir, Listen: n.cfg.RaftAddr, Advertise: n.cfg.PeerAddr(),
@@ -397,12 +400,17 @@ func (n *Node) run() error {
 		return err
 	}
 	n.wal.Start()
+	checked := c.metadata.Image()
+	if err := n.peers.checkFence(checked); err != nil {
+		return err
+	}
 	c.Start()
+	n.wg.Go(func() { n.peers.watchRecoveries(c) })
 	metrics{reg: n.reg, subsystem: "peer"}.gauge("port_open",
 		"1 while ACLs are enforced, but any program that reaches this node's port for other nodes can join the cluster and bypass them; otherwise 0.",
 		func() float64 { return truth(n.admitsStrangers(c)) })
 	c.registerMetrics(n.reg, func() gossip.Health { return n.health.of(c) })
-	if err := n.serve(c); err != nil {
+	if err := n.serve(c, checked); err != nil {
 		return err
 	}
 	if err := openRegistry(n, c); err != nil {

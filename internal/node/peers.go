@@ -20,6 +20,9 @@ type peers struct {
 	node       *Node
 	callers    callers
 	configured map[int32]string // the addresses of --peers, by node
+
+	invitations chan bootstrap.Identity // has room for one
+	excluded    excludedPeers
 }
 
 var errStarting = errors.New("the node is still starting")
@@ -81,13 +84,15 @@ func (p *peers) HandleForward(from int32, method uint16, body []byte, reply func
 
 // hello returns this node's description of its cluster for a Hello, and for the answer to one.
 // The payload is the incarnation as a uvarint. In a Hello any invitation follows, and in an answer
-// one more byte if the node is joining.
+// one more byte if the node is joining. In the response to a probe the lineage follows instead.
 func (p *peers) hello(from transport.PeerInfo) transport.PeerInfo {
-	p.accept(from)
+	p.receiveInvitation(from)
 	in := p.node.formation.Answer()
 	info := transport.PeerInfo{ClusterID: in.ClusterID, Payload: binary.AppendUvarint(nil, in.Incarnation)}
 	if from.Dir == uuid.Nil {
 		info.Payload = append(info.Payload, p.invitation()...)
+	} else if incarnation, ok := parseProbe(from); ok {
+		info.Payload = append(info.Payload, p.respondToProbe(from, incarnation)...)
 	} else if p.joining() {
 		info.Payload = append(info.Payload, 1)
 	}

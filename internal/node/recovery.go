@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -45,10 +46,7 @@ func (c *Core) choosing(raftGroup uint64) bool { return c.metadata.Image().Choos
 // invite implements CoreConfig.Invite by a Hello, to the address of --peers or the registered one.
 func (p *peers) invite(ctx context.Context, n *metadata.Node) error {
 	err := fmt.Errorf("no address of node %d is known: name it in --peers", n.ID)
-	for _, addr := range []string{p.configured[n.ID], n.RaftAddr} {
-		if addr == "" {
-			continue
-		}
+	for _, addr := range p.addrsOf(n) {
 		if _, err = p.node.client.Hello(ctx, addr); err == nil {
 			return p.node.client.AddPeer(n.ID, addr)
 		}
@@ -67,15 +65,38 @@ func (p *peers) invitation() []byte {
 	return b
 }
 
-// accept follows the invitation in a peer's Hello, if it has one for this node.
-func (p *peers) accept(from transport.PeerInfo) {
+// receiveInvitation passes the invitation in a peer's Hello on to watchRecoveries, if it has one.
+func (p *peers) receiveInvitation(from transport.PeerInfo) {
 	incarnation, n := binary.Uvarint(from.Payload)
-	other := bootstrap.Identity{Node: from.NodeID, ClusterID: from.ClusterID, Incarnation: incarnation}
-	c := p.node.core.Load()
-	if n <= 0 || json.Unmarshal(from.Payload[n:], &other.Recovery) != nil || c == nil || !c.Recovery.MayFollow(from.NodeID) {
+	founder := bootstrap.Identity{Node: from.NodeID, Dir: from.Dir, ClusterID: from.ClusterID, Incarnation: incarnation}
+	if n <= 0 || json.Unmarshal(from.Payload[n:], &founder.Recovery) != nil {
 		return
 	}
-	if err := p.node.formation.Accept(other); err != nil {
-		p.node.log.Error("this node can't follow the recovery of the cluster", "error", err)
+	select {
+	case p.invitations <- founder:
+	default: // The founder repeats it.
+	}
+}
+
+// considerInvitation follows the recovery of another node, unless this node's cluster works or the
+// founder is a copy of a member that still runs.
+func (p *peers) considerInvitation(c *Core, founder bootstrap.Identity) {
+	formation := p.node.formation
+	id := formation.Identity()
+	if _, invited := id.Following(founder); !invited {
+		return
+	}
+	seen := p.probeAll(cmp.Or(c.metadata.Image().Nodes[founder.Node], &metadata.Node{ID: founder.Node}))
+	var err error
+	switch {
+	case bootstrap.RunsIn(seen, bootstrap.Founder{Node: founder.Node, Dir: founder.Dir}, id.Incarnation):
+		err = formation.RejectDrill(founder)
+	case p.node.ctx.Err() != nil || p.node.client.Connected(founder.Node):
+		// The probe was cut short, or the original has not responded in time.
+	case c.Recovery.MayFollow(founder.Node):
+		err = formation.Accept(founder)
+	}
+	if err != nil {
+		p.node.log.Error("this node can't store whether it follows the recovery of the cluster", "error", err)
 	}
 }

@@ -1,12 +1,10 @@
 package node
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/service/recovery"
 )
 
 // Two of three voters are lost, with the only replica of a queue. The fourth node keeps running.
@@ -25,13 +23,7 @@ func TestARunningSurvivorFollowsARecovery(t *testing.T) {
 	})
 	j.await("progress", "[0+3]", j.progress)
 	stopAll(nodes[:3])
-	plan, err := recovery.Read(first.fs, first.cfg.DataDir, []int32{4})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := plan.Schedule(); err != nil {
-		t.Fatal(err)
-	}
+	first.scheduleRecovery(4)
 	first.start()
 	j.await("pending recoveries", 0, func() any { return first.image().PendingRecoveries })
 	j.await("the kept node's incarnation", first.image().Incarnation, func() any { return nodes[3].image().Incarnation })
@@ -39,8 +31,5 @@ func TestARunningSurvivorFollowsARecovery(t *testing.T) {
 	j.send(1)
 	j.await("progress", "[0+1]", j.progress)
 
-	if err := nodes[1].open(); err != nil {
-		t.Fatal(err)
-	}
-	j.await("an old directory is refused", true, func() any { return strings.Contains(nodes[1].log.String(), "the cluster was recovered") })
+	startFenced(t, nodes[1:3]...)
 }

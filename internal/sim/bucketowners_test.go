@@ -62,6 +62,57 @@ func TestAClusterAndItsCopyDeleteNothing(t *testing.T) {
 	}
 }
 
+// recoverElsewhere recovers a copy of node 3 on a network of its own, with the same bucket.
+func (s tiered) recoverElsewhere() *engine.Cluster {
+	c := engine.NewCluster(s.w.Config, unobserved{})
+	s.t.Cleanup(c.StopAll)
+	n := c.Nodes[2]
+	n.FS = s.w.Nodes[2].FS.CrashCloneWith(vfs.KeepUnsynced())
+	s.must(n.Recover(nil))
+	n.Boot(-1, vfs.KeepUnsynced())
+	c.Run(10*time.Second, nil)
+	return c
+}
+
+func TestExcludedNodesThatReachOnlyTheBucketLeaveItAlone(t *testing.T) {
+	s := newTiered(t, 3, []int32{1, 2, 3})
+	s.upload(10)
+	s.stopThird()
+	recovered := s.recoverElsewhere()
+	const note = "owner/recovered-1-0"
+	s.says("delete the object " + note)
+	s.must(s.Run(5 * time.Second)) // Each node reads the note by itself.
+	had := s.keys("")
+	s.write(10)
+	s.must(s.alter(kmsg.ConfigResourceTypeBroker, config.BackupInterval, "10000"))
+	s.must(s.Run(90 * time.Second))
+	if has := s.keys(""); !slices.Equal(had, has) {
+		t.Fatalf("the bucket had %v, and has %v", had, has)
+	}
+
+	recovered.Nodes[2].PowerCut()
+	s.lose(note)
+	s.says("State:done")
+	s.upload(5)
+	s.readsFrom(0)
+}
+
+func TestADrillWithTheOriginalsBucketIsKeptOutOfIt(t *testing.T) {
+	s := newTiered(t, 3, []int32{1, 2, 3}, "local.retention.bytes", "0")
+	s.upload(10)
+	drill := s.recoverElsewhere()
+	s.says("owner/copied-1")
+	s.write(5)
+	s.readsFrom(0)
+	drill.Nodes[2].PowerCut()
+	for _, note := range []string{"owner/copied-1", "owner/recovered-1-0"} {
+		s.says(note)
+		s.lose(note)
+	}
+	s.upload(5)
+	s.readsFrom(0)
+}
+
 // The copy replaces the marks of all nodes, and some of them see another's note before they notice.
 func TestTheNoteOfAStoppedCopyIsDeletedOnce(t *testing.T) {
 	s := newTiered(t, 3, []int32{1, 2, 3})

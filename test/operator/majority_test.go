@@ -67,6 +67,8 @@ func TestTheMajorityIsLost(t *testing.T) {
 	c.insist("chronik cluster elect --unclean --execute") // waits for the recovery
 	c.read().compare(t, "alone", want)
 
+	c.refuses(command+" --unfence", "stop it first")
+	c.refuses("chronik recover --unfence "+lost[0].Dir, "is not fenced")
 	for _, n := range lost {
 		c.wipe(n)
 	}

@@ -63,7 +63,7 @@ func unseal(magic, what string, b []byte, m proto.Message) error {
 // EncodeImage encodes an image for snapshots and checkpoints. Equal images give equal bytes.
 func EncodeImage(img *metadata.Image) ([]byte, error) {
 	out := &controllerpb.Image{
-		ClusterId: img.ClusterID, Index: img.Index, Incarnation: img.Incarnation, SchemaFloor: img.SchemaFloor,
+		ClusterId: img.ClusterID, Index: img.Index, Incarnation: img.Incarnation, Ancestors: img.Ancestors, SchemaFloor: img.SchemaFloor,
 		BucketClaimed: img.Bucket.Claimed, Restored: img.Bucket.Restored, EarlierGroups: img.Bucket.EarlierGroups,
 		NextGroup: img.NextGroup, NextReplica: img.NextReplica, NextProducerId: img.NextProducerID, MinVersion: img.MinVersion,
 	}
@@ -164,6 +164,7 @@ func imageFromProto(in *controllerpb.Image) (*metadata.Image, error) {
 	img.NextGroup, img.NextReplica, img.NextProducerID = in.NextGroup, in.NextReplica, in.NextProducerId
 	img.MinVersion = in.MinVersion
 	img.Incarnation, img.SchemaFloor = in.Incarnation, in.SchemaFloor
+	img.Ancestors = in.Ancestors
 	if img.NextGroup <= metadata.MetadataGroup || img.NextReplica == 0 || img.NextProducerID < 0 {
 		return nil, fmt.Errorf("next ids %d, %d, %d", img.NextGroup, img.NextReplica, img.NextProducerID)
 	}

@@ -153,6 +153,9 @@ const producerGap = 1 << 40
 func Refound(old *metadata.Image, incarnation, index uint64, survivors []int32) *metadata.Image {
 	img := *old
 	img.Incarnation = incarnation
+	if old.Incarnation != 0 {
+		img.Ancestors = append(slices.Clone(old.Ancestors), old.Incarnation)
+	}
 	img.NextReplica += metadata.RecoveryGap
 	img.NextProducerID += producerGap
 	if img.Topics.At(metadata.SchemasTopic) == nil { // the lost nodes may have had it

@@ -299,7 +299,7 @@ func (b *Builder) Build() *Image {
 		NextGroup: b.nextGroup, NextReplica: b.nextReplica, NextProducerID: b.nextProducerID, MinVersion: b.minVersion,
 		Requests: b.requests, Retired: b.retired, Users: b.users, ACLs: b.acls, Quotas: b.quotas, HasFirstUsers: b.hasFirstUsers,
 		dotted: b.dotted.Map(), loads: b.base.loads,
-		Incarnation: b.base.Incarnation, SchemaFloor: b.schemaFloor, PendingRecoveries: b.pendingRecoveries,
+		Incarnation: b.base.Incarnation, Ancestors: b.base.Ancestors, SchemaFloor: b.schemaFloor, PendingRecoveries: b.pendingRecoveries,
 	}
 	if b.loads != nil {
 		maps.DeleteFunc(b.loads, func(_ int32, l Load) bool { return l == Load{} })

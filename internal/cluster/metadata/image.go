@@ -206,6 +206,8 @@ type Image struct {
 	MinVersion uint32
 	// Incarnation is the one that the last recovery of the cluster has founded, 0 without any.
 	Incarnation uint64
+	// Ancestors are the earlier incarnations other than 0, the oldest first. Release 0.5.0 drops them.
+	Ancestors []uint64
 	// SchemaFloor is below the id of each new schema. Lower ids may have been given out and lost.
 	SchemaFloor int32
 	// PendingRecoveries counts the partitions whose Recovery is pending.

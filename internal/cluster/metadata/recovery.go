@@ -85,3 +85,11 @@ func (img *Image) Choosing(raftGroup uint64) bool {
 
 // RaiseSchemaFloor raises Image.SchemaFloor.
 func (b *Builder) RaiseSchemaFloor(id int32) { b.schemaFloor, b.changed = max(b.schemaFloor, id), true }
+
+// RecoveredFrom returns all incarnations that the cluster's recoveries have replaced.
+func (img *Image) RecoveredFrom() []uint64 {
+	if img.Incarnation == 0 {
+		return nil
+	}
+	return append([]uint64{0}, img.Ancestors...)
+}

@@ -289,6 +289,11 @@ func dial(ctx context.Context, cfg *Config, addr string) (*grpc.ClientConn, func
 // without AddPeer, before a cluster is formed, and with nodes of other clusters and versions. It
 // waits at most until ctx ends or for Config.CallTimeout.
 func (c *Client) Hello(ctx context.Context, addr string) (PeerInfo, error) {
+	return c.HelloWith(ctx, addr, nil)
+}
+
+// HelloWith is Hello with another payload than that of Config.Hello, unless payload is nil.
+func (c *Client) HelloWith(ctx context.Context, addr string, payload []byte) (PeerInfo, error) {
 	if c.closed.Load() {
 		return PeerInfo{}, ErrClosed
 	}
@@ -301,8 +306,12 @@ func (c *Client) Hello(ctx context.Context, addr string) (PeerInfo, error) {
 		return PeerInfo{}, fmt.Errorf("hello to %s: %w", addr, err)
 	}
 	defer closeConn()
+	self := helloInfo(cfg, PeerInfo{})
+	if payload != nil {
+		self.Payload = payload
+	}
 	var remote grpcpeer.Peer
-	resp, err := peerpb.NewPeerClient(cc).Hello(ctx, &peerpb.HelloRequest{From: helloInfo(cfg, PeerInfo{})}, grpc.Peer(&remote))
+	resp, err := peerpb.NewPeerClient(cc).Hello(ctx, &peerpb.HelloRequest{From: self}, grpc.Peer(&remote))
 	if err != nil {
 		return PeerInfo{}, fmt.Errorf("hello to %s: %w", addr, err)
 	}

@@ -24,7 +24,7 @@
 // else. At the node's next start, Found makes the other survivors follow that incarnation, takes the
 // best metadata among them with the bucket's later changes (saved.go), and makes the node their only
 // voter. In these metadata, the recovery of all partitions without a majority has begun
-// (controller.Refound).
+// (controller.Refound). The excluded nodes stop when they learn of it (bootstrap.DecideFence).
 //
 // The decisions are functions that neither wait nor write: summarize, continuedBy, chooseLogs,
 // planElection, lastSteps, decideEndings, bestMetadata and mayFollow. The code around them collects

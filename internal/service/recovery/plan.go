@@ -62,6 +62,9 @@ func Read(fsys vfs.FS, dir string, keep []int32) (*Plan, error) {
 	if !id.Member() {
 		return nil, fmt.Errorf("%s belongs to no cluster: name the data directory of a survivor", dir)
 	}
+	if err := id.CheckFence(dir); err != nil {
+		return nil, err
+	}
 	if err := bootstrap.Refusal(fsys, dir); err != nil {
 		return nil, err
 	}
@@ -208,4 +211,18 @@ func (p *Plan) Cancel() error {
 	id.Incarnation = p.held
 	id.Recovery = nil
 	return id.Save(p.fs, p.dir)
+}
+
+// Unfence lets a stopped node start again that a recovery has excluded. It is fenced again if it still
+// reaches the recovered cluster. The caller must hold the directory's lock.
+func Unfence(fsys vfs.FS, dir string) error {
+	id, err := bootstrap.ReadIdentity(fsys, dir)
+	if err != nil {
+		return fmt.Errorf("%s is not the data directory of a node: %w", dir, err)
+	}
+	if id.Fence == nil {
+		return fmt.Errorf("%s is not fenced, so nothing was changed", dir)
+	}
+	id.Fence = nil
+	return id.Save(fsys, dir)
 }

@@ -125,10 +125,10 @@ func (j *job) highestSaved(ctx context.Context) (int64, error) {
 	return objformat.Highest(ctx, j.s.store, j.t.Folder().Key(objformat.Lists))
 }
 
-// noticeCopy has the history checked again if a copy of the cluster has used the bucket, because
-// the newest list there may be the copy's.
+// noticeCopy has the history checked again if a copy or a recovery of the cluster has used the bucket,
+// because the newest list there may be theirs.
 func (j *job) noticeCopy() {
-	if errors.Is(j.s.BucketState().Err, errCopied) {
+	if err := j.s.BucketState().Err; errors.Is(err, errCopied) || errors.Is(err, errRecovered) {
 		j.copySeen = true
 		j.historyChecked.Store(false)
 	}

@@ -21,6 +21,7 @@ var (
 		"if that bucket is lost, start them once with --take-over")
 	errCopied = errors.New("a cluster and a copy of its data directories have both used this bucket and prefix, " +
 		"so neither writes or deletes there")
+	errRecovered = errors.New("the cluster was recovered without this node, so it neither writes nor deletes in the bucket")
 )
 
 // ownership is what the bucket and the metadata say about the bucket's owner.
@@ -28,8 +29,9 @@ type ownership struct {
 	owner objformat.Owner // the claim with the highest epoch, or zero
 	marks []string        // all names in objformat.Owners
 
-	cluster string // the id of this node's cluster
-	claimed bool   // this cluster has claimed a bucket, though perhaps another one
+	cluster     string // the id of this node's cluster
+	claimed     bool   // this cluster has claimed a bucket, though perhaps another one
+	incarnation uint64 // metadata.Image.Incarnation
 }
 
 // checkOwner returns nil if this cluster may write and delete in the bucket.
@@ -48,12 +50,27 @@ func checkOwner(o ownership) error {
 		return errOtherBucket
 	case slices.Contains(o.marks, o.owner.Copied()):
 		return copiedError(o.owner)
+	case slices.Contains(o.marks, o.owner.Recovered(o.incarnation)):
+		// This does not stop the node, because a recovery drill with the original's URL writes the note too.
+		return fmt.Errorf("%w: stop this node, and start it with an empty --data-dir; "+
+			"if the recovery was a drill or a mistake, stop its nodes for good, and then delete the object %s",
+			errRecovered, objformat.Owners+o.owner.Recovered(o.incarnation))
 	}
 	return nil
 }
 
 func copiedError(o objformat.Owner) error {
 	return fmt.Errorf("%w: stop the copy for good, and then delete the object %s", errCopied, objformat.Owners+o.Copied())
+}
+
+// fenceAncestors writes the notes that keep the cluster's earlier incarnations out of the bucket.
+func (s *Service) fenceAncestors(ctx context.Context, state *BucketState) {
+	for _, earlier := range s.Image().RecoveredFrom() {
+		if note := state.Owner.Recovered(earlier); !slices.Contains(state.marks, note) {
+			// The next Refresh tries again, and the uploads report a bucket that takes no writes.
+			_ = objformat.Put(ctx, s.store, objformat.Owners+note, s.Node)
+		}
+	}
 }
 
 // presence describes the mark, an object with which this process shows that it runs.

@@ -29,6 +29,11 @@ func TestOnlyTheOwnerUsesTheBucket(t *testing.T) {
 		"a copy has run": {
 			ownership{owner: us, claimed: true, marks: []string{"copied-2"}}, errCopied, "owner/copied-2",
 		},
+		"an excluded node": {
+			ownership{owner: us, claimed: true, incarnation: 10, marks: []string{"recovered-2-a"}}, errRecovered, "owner/recovered-2-a",
+		},
+		"the recovered cluster":              {ownership{owner: us, claimed: true, incarnation: 10, marks: []string{"recovered-2-0"}}, nil, ""},
+		"an earlier owner was recovered":     {ownership{owner: us, claimed: true, marks: []string{"recovered-1-0"}}, nil, ""},
 		"a copy of an earlier owner has run": {ownership{owner: us, claimed: true, marks: []string{"copied-1"}}, nil, ""},
 	} {
 		c.cluster = "us"

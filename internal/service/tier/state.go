@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,13 +42,18 @@ func (s *Service) Refresh(ctx context.Context) *BucketState {
 	defer cancel()
 
 	old := s.BucketState()
-	state, err := s.readState(limited)
+	read, err := s.readState(limited)
+	state := read
 	if err != nil {
 		state = *old
 	}
 	switch {
 	case err == nil:
+		s.fenceAncestors(limited, &state)
 		state.Err = s.showPresence(limited, &state)
+	case errors.Is(err, errRecovered):
+		// The recovery may be a drill on a copy of this node's disk, which must not keep the bucket.
+		state.Err = cmp.Or(s.showPresence(limited, &read), err)
 	case errors.Is(err, errCopied):
 		s.presence.written = false // The note about the copy explains a missing mark too.
 		state.Err = err
@@ -62,16 +68,17 @@ func (s *Service) Refresh(ctx context.Context) *BucketState {
 	return &state
 }
 
-// readState reads the bucket's owner and backups. It fails unless this cluster may write there.
+// readState reads the bucket's owner and backups. It fails unless this cluster may write there,
+// and then returns only the owner and the marks.
 func (s *Service) readState(ctx context.Context) (BucketState, error) {
 	img := s.Image()
 	owner, marks, err := objformat.OwnerOf(ctx, s.store)
 	if err != nil {
 		return BucketState{}, err
 	}
-	err = checkOwner(ownership{owner: owner, marks: marks, cluster: img.ClusterID, claimed: img.Bucket.Claimed})
+	err = checkOwner(ownership{owner: owner, marks: marks, cluster: img.ClusterID, claimed: img.Bucket.Claimed, incarnation: img.Incarnation})
 	if err != nil {
-		return BucketState{}, err
+		return BucketState{Owner: owner, marks: marks}, err
 	}
 	backups, err := objformat.DescribeBackups(ctx, s.store)
 	if err != nil {

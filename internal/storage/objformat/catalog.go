@@ -116,6 +116,11 @@ func (o Owner) Runs(dir uuid.UUID) string { return fmt.Sprintf("run-%d-%s-", o.E
 // Copied is the name, in Owners, of the note that a copy of the cluster has used the bucket.
 func (o Owner) Copied() string { return fmt.Sprintf("copied-%d", o.Epoch) }
 
+// Recovered is the name, in Owners, of the note that a recovery has replaced an incarnation of the cluster.
+func (o Owner) Recovered(incarnation uint64) string {
+	return fmt.Sprintf("recovered-%d-%x", o.Epoch, incarnation)
+}
+
 // OwnerOf returns the claim with the highest epoch, or zero, and all names in Owners. If clusters
 // have claimed that epoch at the same time, Cluster names them all, so that none is the owner.
 func OwnerOf(ctx context.Context, s objstore.Store) (last Owner, names []string, err error) {

@@ -20,8 +20,8 @@ import (
 )
 
 type recoverOptions struct {
-	keep            []int32
-	execute, cancel bool
+	keep                     []int32
+	execute, cancel, unfence bool
 }
 
 func recoverCommand() *cobra.Command {
@@ -41,7 +41,8 @@ func recoverCommand() *cobra.Command {
 	f.Int32SliceVar(&o.keep, "keep", nil, "the ids of the other survivors, separated by commas; they follow this node by themselves")
 	f.BoolVar(&o.execute, "execute", false, "make the change; otherwise it is only shown")
 	f.BoolVar(&o.cancel, "cancel", false, "take --execute back, as long as the node has not recovered the cluster")
-	cmd.MarkFlagsMutuallyExclusive("cancel", "keep")
+	f.BoolVar(&o.unfence, "unfence", false, "let a node start again that has stopped because the cluster was recovered without it")
+	cmd.MarkFlagsMutuallyExclusive("cancel", "keep", "unfence")
 	return cmd
 }
 
@@ -49,7 +50,7 @@ func (o *recoverOptions) run(dir string, out io.Writer) error {
 	if isRunning(dir) {
 		return fmt.Errorf("a server is running on %s: stop it first", dir)
 	}
-	if info, err := os.Stat(filepath.Join(dir, bootstrap.FileName)); err == nil && (o.execute || o.cancel) {
+	if info, err := os.Stat(filepath.Join(dir, bootstrap.FileName)); err == nil && (o.execute || o.cancel || o.unfence) {
 		if owner := int(info.Sys().(*syscall.Stat_t).Uid); owner != os.Geteuid() {
 			return fmt.Errorf("%s belongs to the user with id %d: run the command as that user, or the node could not read its files", dir, owner)
 		}
@@ -58,6 +59,9 @@ func (o *recoverOptions) run(dir string, out io.Writer) error {
 			return err
 		}
 		defer lock.Close()
+	}
+	if o.unfence {
+		return unfence(dir, out)
 	}
 	plan, err := recovery.Read(vfs.OS{}, dir, o.keep)
 	switch {
@@ -89,6 +93,15 @@ func (o *recoverOptions) run(dir string, out io.Writer) error {
 	return nil
 }
 
+func unfence(dir string, out io.Writer) error {
+	if err := recovery.Unfence(vfs.OS{}, dir); err != nil {
+		return err
+	}
+	fmt.Fprintln(out, "The node can start in its old cluster again. Stop all nodes of the recovered cluster first, or it is fenced again.\n"+
+		"The old cluster lacks the records that were written since the recovery. If it has a bucket, chronik cluster status names an object to delete there.")
+	return nil
+}
+
 func printRecovery(out io.Writer, plan *recovery.Plan) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "Cluster %s continues with the nodes %v, and gives up the nodes %v.\n\n", plan.Cluster, append([]int32{plan.Node}, plan.Keep...), plan.Lost)
@@ -106,7 +119,7 @@ func printRecovery(out io.Writer, plan *recovery.Plan) error {
 		rest = rest[n:]
 	}
 	fmt.Fprintf(w, "\nThe latest changes of topics, configs, users and ACLs may be missing too. Open transactions without a decision are aborted.\n"+
-		"The nodes %v must be stopped for good: the survivors refuse their data directories, and together they could go on as a second cluster. If one of them has survived, name it with --keep.\n", plan.Lost)
+		"The nodes %v must be stopped for good: they stop by themselves only if they reach the recovered cluster, and could otherwise go on as a second one. If one of them has survived, name it with --keep.\n", plan.Lost)
 	if plan.Bucket {
 		fmt.Fprintln(w, "The table leaves the bucket out. A partition that has more records there continues with those, so start the nodes with their --remote-url.")
 	}

@@ -74,6 +74,11 @@ type Identity struct {
 	Recovery *Recovery `json:"recovery,omitempty"`
 	// ExpectedIn is the id of a cluster that has asked for this node while the directory was empty.
 	ExpectedIn string `json:"expected_in,omitempty"`
+	// Fence is set once the node knows that a recovery has excluded it. It does not start then.
+	Fence *Fence `json:"fence,omitempty"`
+	// Drills are the incarnations of the latest recoveries that have invited this node while their
+	// founder still ran in its cluster. The node never follows them.
+	Drills []uint64 `json:"drills,omitempty"`
 }
 
 // identityFile is the content of the file: the identity, and a CRC-32C of its JSON (one line, with

@@ -2152,6 +2152,7 @@ type Image struct {
 	MinVersion    uint32        `protobuf:"varint,19,opt,name=min_version,json=minVersion,proto3" json:"min_version,omitempty"`
 	Incarnation   uint64        `protobuf:"varint,45,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	SchemaFloor   int32         `protobuf:"varint,46,opt,name=schema_floor,json=schemaFloor,proto3" json:"schema_floor,omitempty"`
+	Ancestors     []uint64      `protobuf:"varint,47,rep,packed,name=ancestors,proto3" json:"ancestors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2359,6 +2360,13 @@ func (x *Image) GetSchemaFloor() int32 {
 		return x.SchemaFloor
 	}
 	return 0
+}
+
+func (x *Image) GetAncestors() []uint64 {
+	if x != nil {
+		return x.Ancestors
+	}
+	return nil
 }
 
 type Node struct {
@@ -5420,7 +5428,7 @@ const file_controller_proto_rawDesc = "" +
 	"\x05value\x18\x05 \x01(\x01R\x05valueB\a\n" +
 	"\x05_userB\t\n" +
 	"\a_clientB\x05\n" +
-	"\x03_ip\"\xf8\x0e\n" +
+	"\x03_ip\"\x96\x0f\n" +
 	"\x05Image\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
@@ -5450,7 +5458,8 @@ const file_controller_proto_rawDesc = "" +
 	"\vmin_version\x18\x13 \x01(\rR\n" +
 	"minVersion\x12 \n" +
 	"\vincarnation\x18- \x01(\x04R\vincarnation\x12!\n" +
-	"\fschema_floor\x18. \x01(\x05R\vschemaFloor\x1a\x97\x02\n" +
+	"\fschema_floor\x18. \x01(\x05R\vschemaFloor\x12\x1c\n" +
+	"\tancestors\x18/ \x03(\x04R\tancestors\x1a\x97\x02\n" +
 	"\x05Topic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x1a\n" +
