@@ -10,8 +10,11 @@ import (
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/sim/engine"
 	"github.com/chronik-go/chronik/internal/sim/source"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
 
 // withoutThird runs missed while node 3 is down, and then recovers the cluster from that node alone.
@@ -43,7 +46,81 @@ func (l *linked) awaitSavedImage() {
 	})
 }
 
-func TestARecoveryKeepsAPromotionThatItsSurvivorHasMissed(t *testing.T) {
+// requirePaused checks that a topic is a mirror that waits for the operator.
+func (l *linked) requirePaused(topic string) {
+	img := l.w.LatestImage()
+	m := img.Topics.At(topic).Mirror
+	l.require(m.Follows() && img.Links[m.Link].Paused, "%s is no paused mirror: %+v", topic, m)
+}
+
+// promoteAgainAt promotes a paused mirror, whose log must end at an offset.
+func (l *linked) promoteAgainAt(topic string, end int64) {
+	l.requirePaused(topic)
+	l.promote(topic, true, 1000)
+	next := l.produce(topic, 0, 0)
+	l.require(next == end+1000, "%s continues at offset %d, and not at %d", topic, next, end+1000)
+}
+
+func TestARecoveryKeepsTheRecordsAfterAPromotionThatNoMetadataKnow(t *testing.T) {
+	for _, tiered := range []string{"false", "true"} {
+		t.Run("tiered="+tiered, func(t *testing.T) { recoverUnknownPromotion(t, tiered) })
+	}
+}
+
+func recoverUnknownPromotion(t *testing.T, tiered string) {
+	mirrored(t, "delete", func(l *linked, p *source.Partition) {
+		node := l.w.Nodes[0].Process
+		l.w.Spawn(node, func() {
+			node.Core.Controller().AlterConfigs(context.Background(), []controller.ConfigChange{{
+				Resource: controller.Resource{Type: controller.ResourceTopic, Name: "t"},
+				Ops:      []config.Op{{Name: config.RemoteEnable, Value: &tiered}},
+			}}, false)
+		})
+		var end int64
+		l.withoutThird(func() {
+			l.promote("t", false, 0)
+			end = l.produce("t", 0, 0) + 1
+			l.backUp()
+			l.w.Config.Store.Refusal = objstore.ErrRefused // The node starts without the saved metadata.
+		})
+		l.execute(adminapi.LinkCommand{Verb: "resume"}, "is being recovered")
+		l.w.Config.Store.Refusal = nil
+		l.Sleep(20 * time.Second)
+		l.requirePaused("t")
+		// Even a resumed link must not delete these records.
+		writeBatches(p, 10)
+		p.Trim(p.End)
+		l.execute(adminapi.LinkCommand{Verb: "resume"}, "")
+		l.awaitStatus("a recovery has kept records")
+		l.Sleep(20 * time.Second)
+		l.execute(adminapi.LinkCommand{Verb: "pause"}, "")
+		start := l.replicas(1, "t", 0, end)[0].LogStart()
+		l.require(start == 0, "the records below offset %d are deleted", start)
+		l.promoteAgainAt("t", end)
+	}, withBucket)
+}
+
+func TestTheMirrorsOfAMissedLinkAreReadOnly(t *testing.T) {
+	defer engine.SeedRandom(1)()
+	r := playLinked(Options{Seed: 1}, func(l *linked) {
+		p := l.source.Create("t", "delete", 0)
+		writeBatches(p, 10)
+		l.Sleep(5 * time.Second)
+		l.withoutThird(func() {
+			l.create()
+			l.replicas(2, "t", 0, p.End)
+			l.awaitSavedImage()
+		})
+		l.requirePaused("t")
+		l.execute(adminapi.LinkCommand{Verb: "resume"}, "")
+		l.compare(l.replicas(1, "t", 0, p.End)[0], p, p.End)
+	}, withBucket)
+	if r.Violation != "" {
+		t.Fatal(r.Violation)
+	}
+}
+
+func TestAfterAMissedPromotionAMirrorHasTheRecordsOfTheBucket(t *testing.T) {
 	for _, c := range []struct{ forced, written, unlinked bool }{
 		{}, {written: true}, {unlinked: true}, {written: true, unlinked: true}, {forced: true}, {forced: true, written: true},
 	} {
@@ -61,15 +138,7 @@ func TestARecoveryKeepsAPromotionThatItsSurvivorHasMissed(t *testing.T) {
 					l.backUp()
 				})
 				l.compare(l.replicas(1, "t", 0, end)[0], p, p.End)
-				next := l.produce("t", 0, 0)
-				l.require(next == end, "the topic continues at offset %d, and not at %d", next, end)
-				gone := len(l.w.LatestImage().Links) == 0
-				l.require(gone == c.unlinked, "the link is gone: %v", gone)
-				if !gone {
-					l.awaitStatus("Waits:}")
-					difference := l.execute(adminapi.LinkCommand{Verb: "verify", Topics: []string{"t"}}, "").Compared.Difference
-					l.require(difference == "", "verify says: %s", difference)
-				}
+				l.promoteAgainAt("t", end)
 			}, withBucket)
 		})
 	}
@@ -114,7 +183,7 @@ func TestARecoveredTopicDoesNotFollowAFormerSourceThatWasEmptied(t *testing.T) {
 	}
 }
 
-func TestARecoveryRepeatsAForcedPromotionWithTheRecordsOfABackup(t *testing.T) {
+func TestAMirrorWhoseSourceIsLostIsRecoveredWithTheRecordsOfABackup(t *testing.T) {
 	for _, name := range []string{"t", "late"} {
 		mirrored(t, "delete", func(l *linked, p *source.Partition) {
 			l.withoutThird(func() {
@@ -128,9 +197,8 @@ func TestARecoveryRepeatsAForcedPromotionWithTheRecordsOfABackup(t *testing.T) {
 				l.promote(name, true, 1000)
 				l.awaitSavedImage()
 			})
-			next := l.produce(name, 0, 0)
-			l.require(next == p.End+1000, "%s continues at offset %d, and its source ends at %d", name, next, p.End)
-			l.compare(l.replicas(1, name, 0, next)[0], p, p.End)
+			l.compare(l.replicas(1, name, 0, p.End)[0], p, p.End)
+			l.promoteAgainAt(name, p.End)
 		}, withBucket)
 	}
 }

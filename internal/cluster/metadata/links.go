@@ -150,7 +150,7 @@ type Mirror struct {
 	Forced bool  `json:"forced,omitempty"`
 	Skip   int64 `json:"skip,omitempty"`
 	// Failed says that the source had contradicted a partition before the promotion, or that a recovery
-	// may have lost records below Ends.
+	// has kept records that the source may lack.
 	Failed bool `json:"failed,omitempty"`
 	// PromotedAt is in ms since 1970. Until its promotion, an adopted topic has its source's.
 	PromotedAt int64 `json:"promoted_at_ms,omitempty"`

@@ -131,7 +131,14 @@ func (c *command) pause(context.Context) error {
 	return nil
 }
 
+// resume is rejected during a recovery, which takes a mirror's records from the bucket only while its link is paused.
 func (c *command) resume(context.Context) error {
+	choosing := func(p *metadata.Partition) bool { return p.Recovery.Stage == metadata.Choosing }
+	for _, t := range c.mirrors() {
+		if c.change.Link.Paused && slices.ContainsFunc(t.Partitions, choosing) {
+			return fmt.Errorf("%s is being recovered: try again once chronik cluster status no longer says so", t.Name)
+		}
+	}
 	c.change.Link.Paused = false
 	return nil
 }

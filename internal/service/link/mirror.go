@@ -57,7 +57,7 @@ func (m *mirror) reconcile(ctx context.Context, at *partition.Position, want *me
 }
 
 // firstState returns the state with which a partition becomes a mirror. It has failed from the
-// beginning if the partition has records that its source lacks.
+// beginning if the partition has records that its source may lack.
 func firstState(at *partition.Position, want *metadata.Mirror, index int32, now int64) partition.MirrorState {
 	first := partition.MirrorState{
 		Round:       want.Round,
@@ -68,7 +68,10 @@ func firstState(at *partition.Position, want *metadata.Mirror, index int32, now 
 		Synced:      cmp.Or(want.PromotedAt, now),
 	}
 	if end := endAt(want.Ends, index); at.End > end || len(at.Open) > 0 {
-		first.Failure = fmt.Sprintf("a producer wrote to it during its adoption at offset %d", end)
+		first.Failure = "a recovery has kept records that the source may lack: promote the topic with --force, or delete it to copy it again"
+		if len(want.Ends) > 0 {
+			first.Failure = fmt.Sprintf("a producer wrote to it during its adoption at offset %d, or %s", end, first.Failure)
+		}
 	}
 	return first
 }

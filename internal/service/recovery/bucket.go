@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,18 +63,20 @@ func (s *survey) compareWith(list *savedList) {
 
 // needsList reports whether the bucket counts for the choice of a partition's log. It does not for a
 // mirror that still copies, because a list lacks the position in the source, and the link copies lost
-// records again.
-func needsList(ref metadata.PartitionRef) bool {
+// records again. A paused link may never do so.
+func needsList(img *metadata.Image, ref metadata.PartitionRef) bool {
 	rec := ref.Partition.Recovery
 	decided := rec.Import != nil || rec.WithoutBucket || rec.Stage == metadata.Settling
-	return !decided && !ref.Topic.Mirror.Follows() && ref.Topic.Name != metadata.TransactionTopic
+	m := ref.Topic.Mirror
+	copies := m.Follows() && !cmp.Or(img.Links[m.Link], &metadata.Link{}).Paused
+	return !decided && !copies && ref.Topic.Name != metadata.TransactionTopic
 }
 
 // compareWithBucket completes the wanted surveys with their newest lists, or sets their bucketErr.
 func (r *round) compareWithBucket(ctx context.Context, surveys []survey, wanted func(*survey) bool) {
 	var some []*survey
 	for i := range surveys {
-		if s := &surveys[i]; needsList(s.ref) && wanted(s) {
+		if s := &surveys[i]; needsList(r.img, s.ref) && wanted(s) {
 			some = append(some, s)
 		}
 	}

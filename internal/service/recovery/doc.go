@@ -27,6 +27,6 @@
 // (controller.Refound). The excluded nodes stop when they learn of it (bootstrap.DecideFence).
 //
 // The decisions are functions that neither wait nor write: summarize, continuedBy, chooseLogs,
-// planElection, lastSteps, decideEndings, bestMetadata and mayFollow. The code around them collects
-// their input and executes their results.
+// planElection, lastSteps, decideEndings, bestMetadata, recoveredMirror and mayFollow. The code around
+// them collects their input and executes their results.
 package recovery

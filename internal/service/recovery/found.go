@@ -61,9 +61,15 @@ func Found(ctx context.Context, f Founding) error {
 	if err != nil {
 		return err
 	}
+	knownLinks := best.Links
 	best = f.withBucket(ctx, best)
 	if err := ctx.Err(); err != nil { // The node stops, and asks the bucket again at its next start.
 		return err
+	}
+	best, mirrors := pauseMirrors(best, knownLinks)
+	for _, t := range mirrors {
+		f.Logger.Warn("the recovery pauses a mirror's link: run chronik link resume, or chronik link promote --force",
+			"link", t.Mirror.Link, "topic", t.Name, "note", t.Mirror.Note)
 	}
 	index = max(index, best.Index+metadata.RecoveryGap)
 	f.Logger.Warn("recovering the cluster: all other nodes are removed", "survivors", survivors)

@@ -16,9 +16,6 @@ import (
 type savedMetadata struct {
 	img    *metadata.Image // without topics
 	topics []objformat.Topic
-	// released has the topics that the survivors would leave to a link, but that no link is to copy.
-	// Each has its promotion, or nil if it has never been a mirror.
-	released map[string]*metadata.Mirror
 }
 
 // withBucket returns the survivors' metadata with the later changes that the bucket knows. Otherwise a
@@ -47,7 +44,6 @@ func (f *Founding) withBucket(ctx context.Context, img *metadata.Image) *metadat
 			failure = cmp.Or(failure, err)
 		case saved.follows(img):
 			f.Logger.Warn("the bucket has later topics, configs, users and ACLs than the survivors, and the recovery takes them", "from", name)
-			saved.released = f.releasedTopics(ctx, img, saved.topics)
 			img = saved.addTo(img)
 		}
 	}
@@ -71,7 +67,7 @@ func (s savedMetadata) follows(img *metadata.Image) bool {
 	return s.img.ClusterID == img.ClusterID && s.img.Incarnation == img.Incarnation && s.img.Index > img.Index
 }
 
-// addTo returns an image with the saved topics, configs, users, ACLs and quotas. Its new partitions have
+// addTo returns an image with the saved topics, links, configs, users, ACLs and quotas. Its new partitions have
 // no replicas before controller.Refound.
 func (s savedMetadata) addTo(img *metadata.Image) *metadata.Image {
 	b := metadata.NewBuilder(img)
@@ -89,23 +85,21 @@ func (s savedMetadata) addTo(img *metadata.Image) *metadata.Image {
 		b.PutGroupConfigs(id, configs)
 	}
 	s.deleteOtherTopics(b, img)
-	ofLink := ofLinks(img)
-	var leftToLinks []string
-	for _, t := range s.topics {
-		promotion, released := s.released[t.Name]
-		if ofLink(t.Name) && !released {
-			// Links create their mirrors again, and bring them up to date.
-			leftToLinks = append(leftToLinks, t.Name)
-			continue
-		}
-		if promotion.ReadOnly() {
-			leftToLinks = append(leftToLinks, t.Name) // Its link ends the promotion.
-		}
-		next := updatedTopic(b, img.Topics.At(t.Name), t)
-		next.Mirror = cmp.Or(promotion, next.Mirror)
-		b.PutTopic(next)
+	for name := range img.Links {
+		b.PutLink(name, nil)
 	}
-	s.updateLinks(b, img, leftToLinks)
+	for name, link := range s.img.Links {
+		b.PutLink(name, link)
+	}
+	wasReserved := img.Reserved()
+	for _, t := range s.topics {
+		known := img.Topics.At(t.Name)
+		ofLink := known == nil && wasReserved(t.Name) && !metadata.IsInternal(t.Name) || known != nil && known.Mirror.ReadOnly()
+		if len(t.Mirror) == 0 && ofLink {
+			continue // Release 0.4.0 does not say whether a topic is a mirror, so it is left to the link.
+		}
+		b.PutTopic(updatedTopic(b, known, t))
+	}
 	return b.Build()
 }
 
@@ -131,6 +125,7 @@ func updatedTopic(b *metadata.Builder, known *metadata.Topic, saved objformat.To
 		t.Partitions = slices.Clone(t.Partitions)
 	}
 	t.Configs = saved.Configs
+	t.Mirror = recoveredMirror(t.Mirror, saved)
 	for i := len(t.Partitions); i < len(saved.Partitions); i++ {
 		t.Partitions = append(t.Partitions, &metadata.Partition{Index: int32(i), Group: b.TakeGroup(), Wanted: int32(saved.Replication)})
 	}

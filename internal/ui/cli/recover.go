@@ -88,6 +88,7 @@ func (o *recoverOptions) run(dir string, out io.Writer) error {
 	}
 	fmt.Fprintf(out, "\nDone. Start the nodes %v with their usual settings. The log of node %d then has the recovered ends, and the open transactions that it aborts.\n"+
 		"Committed transactions may lack lost records, and groups may be past work whose results are lost.\n"+
+		"Links with mirrors are paused until you resume them or promote their topics.\n"+
 		"After that, start the nodes %v with empty data directories. Topics get their replicas back by themselves.\n",
 		append([]int32{plan.Node}, plan.Keep...), plan.Node, plan.Lost)
 	return nil

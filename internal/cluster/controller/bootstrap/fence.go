@@ -79,7 +79,7 @@ func (id Identity) CheckFence(dir string) error {
 	if id.Fence == nil {
 		return nil
 	}
-	return fmt.Errorf("%w: node %d has continued it as incarnation %x, so this node is fenced to prevent a split brain. "+
+	return fmt.Errorf("%w: node %d belongs to its new incarnation %x, so this node is fenced to prevent a split brain. "+
 		"Its data are untouched. To join the recovered cluster, start it with an empty --data-dir. "+
 		"To return to the old cluster instead, stop the recovered nodes for good, and run: chronik recover %s --unfence",
 		ErrFenced, id.Fence.Witness, id.Fence.Incarnation, dir)
