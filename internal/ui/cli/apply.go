@@ -46,7 +46,7 @@ func applyCommand() *cobra.Command {
 	f.BoolVar(&a.execute, "execute", false, "make the changes")
 	f.BoolVar(&a.check, "check", false, "fail if there is a difference")
 	f.BoolVar(&a.prune, "prune", false, "also remove the configs, users, ACLs and quotas that the file's sections lack")
-	f.BoolVar(&a.loseData, string(clusterfile.LosesData), false, "allow changes that delete records, such as a shorter retention")
+	f.BoolVar(&a.loseData, string(clusterfile.LosesData), false, "allow changes that lose data, such as a shorter retention, and let --prune remove a group's delay, order and dead-letter topic")
 	f.BoolVar(&a.moveKeys, string(clusterfile.MovesKeys), false, "allow more partitions, after which keys map to other partitions")
 	cmd.MarkFlagsMutuallyExclusive("execute", "check")
 	_ = cmd.MarkFlagRequired("file") // The flag exists.
@@ -87,7 +87,7 @@ func (a *applying) run(ctx context.Context, s *session, file *clusterfile.File) 
 	if err != nil {
 		return unchanged(err)
 	}
-	plan, err := clusterfile.Diff(file, state, a.prune)
+	plan, err := clusterfile.Diff(file, state, clusterfile.Options{Prune: a.prune, AllowDataLoss: a.loseData})
 	if err := errors.Join(err, plan.Validate(ctx, cluster, a.execute)); err != nil {
 		return unchanged(err)
 	}
@@ -131,6 +131,9 @@ func (s *session) ownName() string {
 func (s *session) showPlan(plan *clusterfile.Plan) error {
 	for _, text := range plan.Notes {
 		s.note(text)
+	}
+	for _, text := range plan.Warnings {
+		s.warn(text)
 	}
 	changes := plan.Changes()
 	return s.print(changes, func() {

@@ -58,7 +58,7 @@ func configAlter(o *options) *cobra.Command {
 	var e edits
 	cmd := &cobra.Command{Use: "alter WHAT --set NAME=VALUE", Short: "Change the configs of a broker, of all brokers, or of a group", Args: cobra.ExactArgs(1),
 		Long: "Change the configs of a broker, of all brokers, or of a group, at once and without a restart. " + client.OwnersHelp +
-			" A lower retention or another cleanup policy can delete records of all topics without their own. At a terminal the command only shows such a change, unless you give --execute.",
+			" Some changes lose data, such as a lower retention, fewer backups, or the end of a group's delay. " + alterHelp,
 		Example: "  chronik config alter brokers --set log.retention.ms=3d\n  chronik config alter broker:1 --unset log.retention.ms\n  chronik config alter group:readers --set consumer.session.timeout.ms=60s",
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
 			of, err := s.Owner(ctx, args[0])
@@ -69,14 +69,11 @@ func configAlter(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if !e.dry && e.do.mustShow(s) {
-				rows, err := s.OwnerAlterations(ctx, of, changes)
-				if err != nil {
-					return err
-				}
-				if e.do.given || slices.ContainsFunc(rows, func(r client.Alteration) bool { return r.Loses }) {
-					return s.showAlter(rows)
-				}
+			err = s.mayAlter(ctx, &e, func(ctx context.Context) ([]client.Alteration, error) {
+				return s.OwnerAlterations(ctx, of, changes)
+			})
+			if err != nil {
+				return err
 			}
 			if err := s.AlterOrCheck(ctx, of.Kind, []string{of.Name}, e.dry, changes...); err != nil {
 				return err

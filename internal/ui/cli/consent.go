@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -51,9 +52,37 @@ func (s *session) mayAct(c *consent) bool {
 	return true
 }
 
-// mustShow reports whether a command that is often harmless must first work out its effects: the
-// change may lose records, or be only shown.
-func (c *consent) mustShow(s *session) bool { return c.given && !c.yes || !c.given && s.typed }
+// mayRisk is mayAct for a command that is often harmless. preview returns a sentence for each loss
+// that the command would cause, which is printed as a warning. The error is errNotExecuted if the
+// command must only show its plan. A script goes on even if the preview fails.
+func (s *session) mayRisk(ctx context.Context, c *consent, preview func(context.Context) ([]string, error)) error {
+	if c.yes {
+		return nil
+	}
+	script := !c.given && !s.typed
+	timeout := s.timeout
+	if script {
+		timeout /= 3 // The change itself needs the rest.
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	losses, err := preview(ctx)
+	for _, loss := range losses {
+		s.warn(loss)
+	}
+	switch {
+	case script && ctx.Err() != nil:
+		s.warn("the check for data loss timed out")
+	case script:
+	case err != nil:
+		return err
+	case c.given || len(losses) > 0:
+		return errNotExecuted
+	}
+	return nil
+}
+
+func (s *session) warn(text string) { fmt.Fprintln(s.errs, "warning: "+text) }
 
 // typedByHand reports whether a person typed the command: its input is a terminal, and it leads its
 // own process group. Interactive shells give each command a process group; the commands of a script

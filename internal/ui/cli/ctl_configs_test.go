@@ -39,6 +39,7 @@ func TestConfigsOfBrokersAndGroups(t *testing.T) {
 	if got := configs(t, "brokers"); len(got) != 1 {
 		t.Errorf("after --unset: %v", got)
 	}
+	must(t, "", "topic", "create", "t", "-p", "1")
 	// A shorter retention of all brokers deletes records of topics without their own:
 	// --execute=false shows it.
 	code, out, errs := chronik(t, "", "config", "alter", "brokers", "--set", "log.retention.ms=1h", "--execute=false")

@@ -154,6 +154,7 @@ func TestCommandsThatDestroyAskPeopleForExecute(t *testing.T) {
 	must(t, "1\n2\n3\n", "produce", "t")
 	must(t, "", "consume", "t", "-g", "g", "-n", "3")
 	emptied(t, "g")
+	must(t, "", "config", "alter", "group:w", "--set", "share.order=key")
 	typed := func(line string) (int, string) {
 		return atTerminal(t, append([]string{bins.chronik}, append(strings.Fields(line), "--timeout", bound.String())...)...)
 	}
@@ -162,6 +163,8 @@ func TestCommandsThatDestroyAskPeopleForExecute(t *testing.T) {
 		{"topic delete t", "t      1           3"},
 		{"topic grow t -p 4", "t      1           4"},
 		{"topic alter t --set retention.ms=7", "retention.ms  90000000  7   records"},
+		{"config alter brokers --set backup.keep=1", "backup.keep  (default)  1   backups"},
+		{"config alter group:w --unset share.order", "share.order  key   (default)  order"},
 		{"group delete g", "g      Empty  0        1"},
 		{"cluster remove 1", "1     "},
 	} {

@@ -179,8 +179,7 @@ func (s *session) showTiers(ctx context.Context, d client.TopicDetail) {
 func topicAlter(o *options) *cobra.Command {
 	var e edits
 	cmd := &cobra.Command{Use: "alter TOPIC...", Short: "Change the configs of topics", Args: cobra.MinimumNArgs(1),
-		Long: "Change the configs of topics. A lower retention or another cleanup policy can delete records. At a terminal the command only shows such a change, " +
-			"unless you give --execute.",
+		Long: "Change the configs of topics. A lower retention or another cleanup policy can delete records. " + alterHelp,
 		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
 			changes, err := e.list(s, config.Topics)
 			if err != nil {
@@ -189,28 +188,18 @@ func topicAlter(o *options) *cobra.Command {
 			alter := s.Admin.AlterTopicConfigs
 			if e.dry {
 				alter = s.Admin.ValidateAlterTopicConfigs
-			} else if e.do.mustShow(s) {
-				rows, err := s.Alterations(ctx, changes, names)
-				if err != nil {
-					return err
-				}
-				if e.do.given || slices.ContainsFunc(rows, func(r client.Alteration) bool { return r.Loses }) {
-					return s.showAlter(rows)
-				}
+			}
+			err = s.mayAlter(ctx, &e, func(ctx context.Context) ([]client.Alteration, error) {
+				return s.Alterations(ctx, changes, names)
+			})
+			if err != nil {
+				return err
 			}
 			all, err := alter(ctx, changes, names...)
 			if err != nil {
 				return err
 			}
 			s.NoteInert(config.Topics, changes)
-			if e.dry {
-				rows, _ := s.Alterations(ctx, changes, names) // The answers below have the errors.
-				for _, r := range rows {
-					if r.Loses && r.Config == config.RemoteEnable {
-						s.note(r.Topic + " would lose the records that only the bucket has")
-					}
-				}
-			}
 			var errs []error
 			for _, r := range all {
 				switch {

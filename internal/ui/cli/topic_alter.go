@@ -1,10 +1,44 @@
 package cli
 
 import (
+	"cmp"
+	"context"
 	"errors"
 
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
+
+const alterHelp = "At a terminal the command only shows such a change, unless you give --execute. In a script it warns and acts."
+
+// mayAlter returns an error if the config changes that preview returns must not be sent. With
+// --dry-run it only notes their losses.
+func (s *session) mayAlter(ctx context.Context, e *edits, preview func(context.Context) ([]client.Alteration, error)) error {
+	if e.dry {
+		rows, _ := preview(ctx) // The validation reports the errors.
+		for _, loss := range lossesIn(rows) {
+			s.note(loss)
+		}
+		return nil
+	}
+	var rows []client.Alteration
+	err := s.mayRisk(ctx, &e.do, func(ctx context.Context) (_ []string, err error) {
+		rows, err = preview(ctx)
+		return lossesIn(rows), err
+	})
+	if errors.Is(err, errNotExecuted) {
+		return s.showAlter(rows)
+	}
+	return err
+}
+
+func lossesIn(rows []client.Alteration) (losses []string) {
+	for _, r := range rows {
+		if r.Loses {
+			losses = append(losses, cmp.Or(r.Topic, r.Config)+": "+r.Why)
+		}
+	}
+	return losses
+}
 
 func (s *session) showAlter(rows []client.Alteration) error {
 	value := func(v *string) string {
@@ -17,11 +51,7 @@ func (s *session) showAlter(rows []client.Alteration) error {
 		var lines [][]string
 		heads := ""
 		for _, r := range rows {
-			note := "-"
-			if r.Loses {
-				note = "records"
-			}
-			line, head := []string{r.Config, value(r.From), value(r.To), note}, "CONFIG FROM TO DELETES"
+			line, head := []string{r.Config, value(r.From), value(r.To), client.OrDash(r.What)}, "CONFIG FROM TO DELETES"
 			if r.Topic != "" {
 				line, head = append([]string{r.Topic}, line...), "TOPIC "+head
 			}

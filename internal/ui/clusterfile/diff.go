@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/big"
 	"slices"
 	"strings"
 
@@ -13,12 +14,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/ui/dataloss"
 )
 
-// Diff returns the plan that makes a cluster match a file. Only with prune does it remove anything,
+// Options are the flags that change a plan.
+type Options struct {
+	// Prune removes what the file lacks.
+	Prune bool
+	// AllowDataLoss lets Prune also remove configs such as a group's delivery delay.
+	AllowDataLoss bool
+}
+
+// Diff returns the plan that makes a cluster match a file. Only with Prune does it remove anything,
 // and never a topic. The error names the lines that the cluster can't follow.
-func Diff(f *File, s *State, prune bool) (*Plan, error) {
-	d := differ{file: f, state: s, prune: prune, next: s.defaults}
+func Diff(f *File, s *State, opts Options) (*Plan, error) {
+	d := differ{Options: opts, file: f, state: s, next: s.defaults}
 	d.Notes = slices.Clone(f.notes)
 	d.diffUsers()
 	d.diffACLs()
@@ -27,7 +37,7 @@ func Diff(f *File, s *State, prune bool) (*Plan, error) {
 	d.diffGroups()
 	d.diffQuotas()
 	if len(d.spared) > 0 {
-		d.note("not in the file, and removed only with --prune: %s", some(d.spared))
+		d.note("not in the file, and removed only with --prune: %s", dataloss.Some(d.spared))
 	}
 	slices.SortStableFunc(d.steps, func(a, b step) int { return cmp.Compare(a.phase, b.phase) })
 	return &d.Plan, errors.Join(d.errs...)
@@ -35,9 +45,9 @@ func Diff(f *File, s *State, prune bool) (*Plan, error) {
 
 type differ struct {
 	Plan
+	Options
 	file  *File
 	state *State
-	prune bool
 	// next has the topics' defaults after the plan, once diffCluster has run.
 	next   config.Layers
 	spared []string
@@ -60,19 +70,10 @@ func (d *differ) add(s step) {
 
 // prunes reports whether something that the file lacks is removed, and otherwise notes it.
 func (d *differ) prunes(what string) bool {
-	if !d.prune {
+	if !d.Prune {
 		d.spared = append(d.spared, what)
 	}
-	return d.prune
-}
-
-// some lists the first few of many.
-func some(all []string) string {
-	const most = 5
-	if len(all) > most {
-		return fmt.Sprintf("%s, and %d more", strings.Join(all[:most], ", "), len(all)-most)
-	}
-	return strings.Join(all, ", ")
+	return d.Prune
 }
 
 // managedElsewhere reports whether moves of partitions or the registry set a config.
@@ -87,7 +88,7 @@ var protecting = []string{config.AuthorizerMode, config.SuperUsers, config.SASLM
 func (d *differ) after(have, want map[string]string) map[string]string {
 	next := map[string]string{}
 	for name, value := range have {
-		if !d.prune || !prunable(name) {
+		if !d.Prune || !prunable(name) {
 			next[name] = value
 		}
 	}
@@ -132,15 +133,24 @@ func (o owner) same(name, a, b string) bool {
 	return number(a).Cmp(number(b)) == 0
 }
 
-// alter adds the step that changes the configs of a resource. losses has the reason for each config
-// whose change deletes records.
-func (d *differ) alter(when phase, o owner, want configured, have, losses map[string]string) {
+// number reads a whole or decimal number exactly. Other text counts as 0.
+func number(text string) *big.Rat {
+	if n, ok := new(big.Rat).SetString(strings.TrimSpace(text)); ok {
+		return n
+	}
+	return new(big.Rat)
+}
+
+func isTrue(text string) bool { return strings.EqualFold(strings.TrimSpace(text), "true") }
+
+// alter adds the step that changes the configs of a resource.
+func (d *differ) alter(when phase, o owner, want configured, have map[string]string, losses dataloss.Losses) {
 	var changes []Change
 	var ops []kadm.AlterConfig
 	for _, name := range keysOf(have, want.configs) {
 		from, had := have[name]
 		to, wanted := want.configs[name]
-		c := Change{Action: change, Kind: o.kind, Name: want.name, Why: losses[name]}
+		c := Change{Action: change, Kind: o.kind, Name: want.name}
 		op := kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: &to}
 		switch {
 		case wanted && !had:
@@ -153,8 +163,16 @@ func (d *differ) alter(when phase, o owner, want configured, have, losses map[st
 		default:
 			continue
 		}
-		if c.Why != "" {
+		switch loss, loses := losses[name]; {
+		case !loses:
+		case wanted && slices.Contains(advisory, name):
+			d.warn(c.subject(), loss.Why)
+		case slices.Contains(advisory, name) && !d.AllowDataLoss:
+			d.note("%s keeps %s: without it, %s; --%s prunes it", c.subject(), name, loss.Why, LosesData)
+			continue
+		default:
 			c.Needs = LosesData
+			c.Why = loss.Why
 		}
 		changes = append(changes, c)
 		ops = append(ops, op)
@@ -174,7 +192,9 @@ func keysOf[A, B any](a map[string]A, b map[string]B) []string {
 func (d *differ) diffCluster() {
 	if d.file.has(clusterSection) {
 		d.next.Cluster = d.after(d.state.cluster, d.file.cluster.configs)
-		d.alter(defaults, clusterOwner, d.file.cluster, d.state.cluster, d.lossesByDefaults())
+		losses := d.lossesByDefaults()
+		d.alter(defaults, clusterOwner, d.file.cluster, d.state.cluster, losses)
+		d.warnOfOtherBrokers(losses)
 	}
 }
 
@@ -197,11 +217,8 @@ func (d *differ) diffGroups() {
 
 func (d *differ) configureGroup(g configured, have map[string]string) {
 	next := d.after(have, g.configs)
-	losses := map[string]string{}
-	if topics := keptLonger(have, next); len(topics) > 0 {
-		losses[config.ShareKeep] = "retention may then delete unfinished jobs of " + some(topics)
-	}
-	if len(keptLonger(next, have)) > 0 {
+	losses := dataloss.Group(have, next)
+	if len(dataloss.KeptLonger(next, have)) > 0 {
 		// The same file may lower the retention that has kept these jobs so far.
 		var keep, kept map[string]string
 		keep, g.configs = split(g.configs, config.ShareKeep)

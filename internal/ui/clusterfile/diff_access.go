@@ -16,6 +16,9 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
+// perRequest bounds the ACLs in one request.
+const perRequest = 500
+
 // mayAlter stands in for the dry run that the requests about users, ACLs and moves lack.
 func (c *Cluster) mayAlter(ctx context.Context) error {
 	req := kmsg.NewPtrDescribeClusterRequest()
@@ -112,7 +115,7 @@ func (d *differ) diffACLs() {
 // pruneDormantACLs deals with the ACLs that a cluster has kept while they were off. It lists them only
 // once they are on again.
 func (d *differ) pruneDormantACLs(wanted map[auth.ACL]bool) {
-	if !d.prune {
+	if !d.Prune {
 		if d.state.defaults.Cluster[config.AuthorizerMode] == config.AuthorizerOff {
 			d.note("ACLs from before they were turned off can't be listed now, and will count again: run the command once more to see them")
 		}

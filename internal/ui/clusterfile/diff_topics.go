@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/dataloss"
 )
 
 func (d *differ) diffTopics() {
@@ -30,7 +31,7 @@ func (d *differ) diffTopics() {
 	}
 	maps.DeleteFunc(unlisted, func(_ string, t topicState) bool { return t.own })
 	if len(unlisted) > 0 && d.file.has(topicsSection) {
-		d.note("topics that are not in the file stay as they are: %s", some(slices.Sorted(maps.Keys(unlisted))))
+		d.note("topics that are not in the file stay as they are: %s", dataloss.Some(slices.Sorted(maps.Keys(unlisted))))
 	}
 }
 
@@ -60,11 +61,7 @@ func (d *differ) createTopic(t topic) {
 
 func (d *differ) configureTopic(t topic, have topicState) {
 	p := d.passage(have.configs, d.after(have.configs, t.configs))
-	losses := map[string]string{}
-	for _, name := range p.byOwn {
-		losses[name] = "the new " + name + " may delete records"
-	}
-	d.alter(p.when, topicOwner, t.configured, have.configs, losses)
+	d.alter(p.when, topicOwner, t.configured, have.configs, p.byOwn)
 }
 
 func (d *differ) growTopic(t topic, have topicState) {

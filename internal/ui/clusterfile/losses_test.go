@@ -46,3 +46,16 @@ func TestKeepingFewerBackupsNeedsTheFlag(t *testing.T) {
 		}
 	}
 }
+
+func TestOneBrokersOverrideDoesNotHideALoss(t *testing.T) {
+	s := sample()
+	s.defaults.Broker = values{"log.retention.ms": "-1"}
+	f, err := parse("cluster: {configs: {log.retention.ms: 1d}}")
+	if err != nil {
+		t.Fatal(err)
+	}
+	plan, err := Diff(f, s, Options{})
+	if err != nil || len(plan.Warnings) != 1 || !strings.HasSuffix(plan.Warnings[0], "may delete records of plain") {
+		t.Errorf("warnings %q, error %v", plan.Warnings, err)
+	}
+}

@@ -92,7 +92,9 @@ func (s step) send(ctx context.Context, c *Cluster, dry bool) error {
 type Plan struct {
 	// Notes are remarks that are no differences.
 	Notes []string
-	steps []step
+	// Warnings name the losses of changes that need no flag.
+	Warnings []string
+	steps    []step
 }
 
 // Changes returns the differences in the order of their execution.

@@ -90,9 +90,9 @@ func (c *Cluster) readTopics(ctx context.Context, _ *File, s *State) error {
 	}
 	s.defaults = config.Layers{Broker: map[string]string{}, Cluster: map[string]string{}, Static: map[string]string{}}
 	configs := map[string]map[string]string{}
-	err = c.describe(ctx, kmsg.ConfigResourceTypeTopic, slices.Sorted(maps.Keys(replicas)), func(name string, all described) {
-		configs[name] = all.from(kmsg.ConfigSourceDynamicTopicConfig)
-		all.addDefaults(s.defaults)
+	err = c.DescribeEach(ctx, kmsg.ConfigResourceTypeTopic, slices.Sorted(maps.Keys(replicas)), func(name string, all client.Described) {
+		configs[name] = all.From(kmsg.ConfigSourceDynamicTopicConfig)
+		all.AddDefaults(s.defaults)
 	})
 	s.topics = map[string]topicState{}
 	for _, t := range topics {
@@ -132,7 +132,7 @@ func (c *Cluster) replicas(ctx context.Context, topics []client.Topic) (map[stri
 }
 
 func (c *Cluster) readCluster(ctx context.Context, _ *File, s *State) error {
-	names, err := c.resources(ctx, kmsg.ConfigResourceTypeTopic)
+	names, err := c.ConfigResources(ctx, kmsg.ConfigResourceTypeTopic)
 	if err != nil {
 		return err
 	}
@@ -142,18 +142,18 @@ func (c *Cluster) readCluster(ctx context.Context, _ *File, s *State) error {
 		}
 	}
 	// The topics show only some of the nodes' settings, and the user may see no topic at all.
-	err = c.describeNodes(ctx, func(_ string, all described) { all.addDefaults(config.Layers{Static: s.defaults.Static}) })
+	err = c.DescribeEachBroker(ctx, func(_ string, all client.Described) { all.AddDefaults(config.Layers{Static: s.defaults.Static}) })
 	if err != nil {
 		return err
 	}
-	return c.describe(ctx, kmsg.ConfigResourceTypeBroker, []string{""}, func(_ string, all described) {
-		s.cluster = all.from(kmsg.ConfigSourceDynamicDefaultBrokerConfig)
+	return c.DescribeEach(ctx, kmsg.ConfigResourceTypeBroker, []string{""}, func(_ string, all client.Described) {
+		s.cluster = all.From(kmsg.ConfigSourceDynamicDefaultBrokerConfig)
 		s.defaults.Cluster = s.cluster
 	})
 }
 
 func (c *Cluster) readGroups(ctx context.Context, f *File, s *State) error {
-	names, err := c.resources(ctx, kmsg.ConfigResourceTypeGroupConfig)
+	names, err := c.ConfigResources(ctx, kmsg.ConfigResourceTypeGroupConfig)
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		c.Note("only the file's groups are compared: listing the others needs describe-configs on the cluster")
 	} else if err != nil {
@@ -164,8 +164,8 @@ func (c *Cluster) readGroups(ctx context.Context, f *File, s *State) error {
 	}
 	slices.Sort(names)
 	s.groups = map[string]map[string]string{}
-	return c.describe(ctx, kmsg.ConfigResourceTypeGroupConfig, slices.Compact(names), func(name string, all described) {
-		s.groups[name] = all.from(kmsg.ConfigSource(config.SourceGroup))
+	return c.DescribeEach(ctx, kmsg.ConfigResourceTypeGroupConfig, slices.Compact(names), func(name string, all client.Described) {
+		s.groups[name] = all.From(kmsg.ConfigSource(config.SourceGroup))
 	})
 }
 
@@ -183,11 +183,21 @@ func (c *Cluster) readUsers(ctx context.Context, _ *File, s *State) error {
 
 func (c *Cluster) readSuperUsers(ctx context.Context, _ *File, s *State) error {
 	s.super = map[auth.Principal]bool{}
-	err := c.describeNodes(ctx, func(_ string, all described) { all.addSuperUsers(s.super) })
+	err := c.DescribeEachBroker(ctx, func(_ string, all client.Described) { addSuperUsers(all, s.super) })
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		return nil // Such a user is no super user, so the cluster does not let it delete one.
 	}
 	return err
+}
+
+func addSuperUsers(all client.Described, to map[auth.Principal]bool) {
+	for _, c := range all {
+		for _, s := range c.ConfigSynonyms {
+			if s.Name == config.SuperUsers && s.Value != nil {
+				maps.Copy(to, auth.ParseSuperUsers(*s.Value))
+			}
+		}
+	}
 }
 
 func (c *Cluster) comparePasswords(ctx context.Context, f *File, s *State) (err error) {

@@ -271,7 +271,7 @@ func planSet(r *request) (view, error) {
 	for _, a := range rows {
 		p.Rows = append(p.Rows, []string{a.Config, word(a.From), word(a.To)})
 		if a.Loses {
-			p.Notes = append(p.Notes, "This can delete records.")
+			p.Notes = append(p.Notes, "This can lose data: "+a.Why+".")
 			p.Command += " --execute"
 			p.Type = name
 		}
