@@ -123,6 +123,7 @@ func (t *tiers) open(c *Core) {
 			node, _ := c.view.Leader(raftGroup)
 			return node
 		},
+		Defaults: func() config.Layers { return layers(c.cfg, c.configs.static, c.metadata.Image()) },
 	})
 }
 

@@ -180,7 +180,7 @@ func TestCommandsExplainWhatIsWrongWithABucket(t *testing.T) {
 
 	c.must("chronik topic delete ev --execute")
 	says("truncate -s 20 BUCKET/topics/*/0/records/*; "+verify, true, `(?s)ev-0: offsets 0 to.*move damaged ones out`)
-	says("rm BUCKET/topics/*/0/records/*; chronik topic restore ev --from a --as back --wait", true, `(?s)retention.ms=-1.*restored only in part`)
+	says("rm BUCKET/topics/*/0/records/*; chronik topic restore ev --from a --as back --wait", true, `restored only in part`)
 }
 
 func TestAnOrderNamesAStoreThatHangs(t *testing.T) {

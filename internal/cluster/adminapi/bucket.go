@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 
@@ -106,4 +107,18 @@ type BucketCommand struct {
 // BucketResult is the answer to a BucketCommand.
 type BucketResult struct {
 	Error string `json:",omitempty"`
+	// Expiring is the response to a restore that is only validated.
+	Expiring []Expiry `json:"Expiring,omitempty"`
+}
+
+// Expiry says how much of a topic its retention deletes right after a restore. The figures count
+// offsets. They are estimates, because they go by whole objects.
+type Expiry struct {
+	Topic    string `json:"topic"`
+	Expired  int64  `json:"expired"`
+	Restored int64  `json:"restored"`
+}
+
+func (e Expiry) String() string {
+	return fmt.Sprintf("retention will delete about %d of the %d restored records of %s", e.Expired, e.Restored, e.Topic)
 }

@@ -31,7 +31,9 @@ func init() {
 func handleIncrementalAlterConfigs(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.IncrementalAlterConfigsRequest)
 	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
-	if !req.ValidateOnly {
+	if req.ValidateOnly {
+		b.previewRestore(ctx, rc, &req.UnknownTags, &resp.UnknownTags)
+	} else {
 		b.executeBucketCommand(ctx, rc, &req.UnknownTags, &resp.UnknownTags)
 		b.executeLinkCommand(ctx, rc, &req.UnknownTags, &resp.UnknownTags)
 	}

@@ -17,6 +17,8 @@ import (
 type Backups interface {
 	Status(ctx context.Context, q adminapi.BucketQuery) adminapi.BucketStatus
 	Execute(ctx context.Context, cmd adminapi.BucketCommand) error
+	// PreviewRestore returns what retention would delete of a restored topic. It changes nothing.
+	PreviewRestore(ctx context.Context, cmd adminapi.BucketCommand) ([]adminapi.Expiry, error)
 }
 
 // describeBucket answers the query in the tags of a request, if there are a query and a bucket.
@@ -50,6 +52,26 @@ func (b *Broker) executeBucketCommand(ctx context.Context, rc *request.Context, 
 	} else {
 		log := changeLog{b: b, rc: rc}
 		log.Info("an order about backups was carried out", "order", fmt.Sprintf("%+.250v", cmd))
+	}
+	adminapi.Put(to, adminapi.BucketTag, result)
+}
+
+// previewRestore responds to the restore in the tags of a request with ValidateOnly. It needs ALTER
+// on the cluster, like the restore itself.
+func (b *Broker) previewRestore(ctx context.Context, rc *request.Context, from, to *kmsg.Tags) {
+	cmd, err := adminapi.Get[adminapi.BucketCommand](from, adminapi.BucketTag)
+	if err != nil || cmd.Restore == "" || b.cfg.Backups == nil {
+		return
+	}
+	var result adminapi.BucketResult
+	err = b.mayCluster(rc, auth.Alter)
+	if err == nil {
+		ctx, cancel := b.adminContext(ctx, 0)
+		defer cancel()
+		result.Expiring, err = b.cfg.Backups.PreviewRestore(ctx, cmd)
+	}
+	if err != nil {
+		result.Error = err.Error()
 	}
 	adminapi.Put(to, adminapi.BucketTag, result)
 }

@@ -31,6 +31,8 @@ type Config struct {
 	Leader func(raftGroup uint64) int32
 	// Live reports whether a node can be reached.
 	Live func(node int32) bool
+	// Defaults returns this node's broker configs.
+	Defaults func() config.Layers
 	// Number returns the value of a broker config.
 	Number func(name string) int64
 	// TrustsClock reports whether this node's clock may decide that something is old.

@@ -63,14 +63,15 @@ type clusterRestore struct {
 }
 
 // try restores the metadata if this node is the one to do that. Every node reads the manifest, so
-// that all of them report a wrong name.
+// that all of them report a wrong name, and what retention will delete.
 func (r *clusterRestore) try(ctx context.Context) error {
 	if r.from == nil {
-		m, err := objformat.ManifestOf(ctx, r.source(), r.Settings.Restore)
+		m, err := objformat.ManifestOf(ctx, r.source().Store(), r.Settings.Restore)
 		if err != nil {
 			return err
 		}
 		r.from = &m
+		r.warnOfExpiry(ctx)
 	}
 	ready, err := readyToRestore(r.Tier.Image(), r.Controller.Leads())
 	if err != nil || !ready {
@@ -79,12 +80,12 @@ func (r *clusterRestore) try(ctx context.Context) error {
 	return r.restoreMetadata(ctx)
 }
 
-// source returns the store that has the backup.
-func (r *clusterRestore) source() objstore.Store {
+// source returns the cache of the store that has the backup.
+func (r *clusterRestore) source() *objformat.Cache {
 	if r.foreign {
-		return r.Tier.Foreign.Store()
+		return r.Tier.Foreign
 	}
-	return r.store
+	return r.Tier.Cache
 }
 
 // readyToRestore reports whether a node restores the metadata now. It must lead them, and all nodes
@@ -120,7 +121,7 @@ func (r *clusterRestore) restoreMetadata(ctx context.Context) error {
 		return err
 	}
 	if r.Settings.Restore == objformat.Newest {
-		if err := r.useNewestLists(ctx, r.source(), r.from.Topics); err != nil {
+		if err := r.useNewestLists(ctx, r.source().Store(), r.from.Topics); err != nil {
 			return err
 		}
 	}

@@ -19,31 +19,35 @@ import (
 
 // restoreTopic creates a topic that gets the records of a topic in a backup, or of a deleted one.
 func (s *Service) restoreTopic(ctx context.Context, cmd adminapi.BucketCommand) error {
-	img, err := s.Controller.Read(ctx)
+	t, err := s.topicToRestore(ctx, cmd)
 	if err != nil {
 		return err
 	}
-	name := cmp.Or(cmd.As, cmd.Restore)
-	if err := checkRestoredName(name, img); err != nil {
-		return err
-	}
-	t, err := s.findTopic(ctx, img, cmd)
-	if err != nil {
-		return err
-	}
-	if cmd.From == "" || cmd.From == objformat.Newest {
-		if err := s.useNewestLists(ctx, s.store, []objformat.Topic{t}); err != nil {
+	if cmd.From == "" {
+		// Renewing the note of a deleted topic keeps its objects while they are copied.
+		if err := s.noteDeleted(ctx, t); err != nil {
 			return err
 		}
 	}
-	if err := checkRestore(cmd, t.Partitions); err != nil {
+	t, err = s.prepareRestore(ctx, cmd, t)
+	if err != nil {
 		return err
 	}
-	t.Name = name
-	t.Configs = maps.Collect(maps.All(t.Configs)) // a copy that is not nil
-	maps.Copy(t.Configs, cmd.Configs)
 	topic := restoredTopic(t, false, len(s.Tier.Image().Nodes))
 	return s.Controller.CreateTopics(ctx, []controller.NewTopic{topic}, false)[0].Err
+}
+
+// prepareRestore gives a saved topic the name, the configs and the lists with which it is restored.
+func (s *Service) prepareRestore(ctx context.Context, cmd adminapi.BucketCommand, t objformat.Topic) (objformat.Topic, error) {
+	if cmd.From == "" || cmd.From == objformat.Newest {
+		if err := s.useNewestLists(ctx, s.store, []objformat.Topic{t}); err != nil {
+			return t, err
+		}
+	}
+	t.Name = cmp.Or(cmd.As, cmd.Restore)
+	t.Configs = maps.Collect(maps.All(t.Configs)) // a copy that is not nil
+	maps.Copy(t.Configs, cmd.Configs)
+	return t, checkRestore(cmd, t.Partitions)
 }
 
 // checkRestoredName returns an error if a single restored topic can't have a name.
@@ -74,8 +78,15 @@ func checkRestore(cmd adminapi.BucketCommand, pins []objformat.Pin) error {
 	return nil
 }
 
-// findTopic returns the topic that a command restores.
-func (s *Service) findTopic(ctx context.Context, img *metadata.Image, cmd adminapi.BucketCommand) (objformat.Topic, error) {
+// topicToRestore returns the saved topic that a command restores, if its new name is free.
+func (s *Service) topicToRestore(ctx context.Context, cmd adminapi.BucketCommand) (objformat.Topic, error) {
+	img, err := s.Controller.Read(ctx)
+	if err != nil {
+		return objformat.Topic{}, err
+	}
+	if err := checkRestoredName(cmp.Or(cmd.As, cmd.Restore), img); err != nil {
+		return objformat.Topic{}, err
+	}
 	if cmd.From == "" {
 		return s.findDeleted(ctx, img, cmd.Restore)
 	}
@@ -91,8 +102,7 @@ func (s *Service) findTopic(ctx context.Context, img *metadata.Image, cmd admina
 	return objformat.Topic{}, fmt.Errorf("backup %q has no topic %.250q", cmd.From, cmd.Restore)
 }
 
-// findDeleted returns the deleted topic with a name or an id. It renews the topic's note, so that
-// its objects stay while they are copied.
+// findDeleted returns the deleted topic with a name or an id.
 func (s *Service) findDeleted(ctx context.Context, img *metadata.Image, nameOrID string) (objformat.Topic, error) {
 	newest, err := objformat.ManifestOf(ctx, s.store, objformat.Newest)
 	if err != nil {
@@ -109,11 +119,7 @@ func (s *Service) findDeleted(ctx context.Context, img *metadata.Image, nameOrID
 	}
 	// A topic whose objects go within Grace is not offered, because the restore might not end in time.
 	since := now.Add(s.Tier.Grace - s.Tier.DeleteDelay)
-	t, err := chooseDeleted(append(deleted, notes...), nameOrID, since)
-	if err != nil {
-		return objformat.Topic{}, err
-	}
-	return t, s.noteDeleted(ctx, t)
+	return chooseDeleted(append(deleted, notes...), nameOrID, since)
 }
 
 // readNotes returns the notes of all deleted topics.

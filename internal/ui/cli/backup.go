@@ -243,8 +243,11 @@ func backupDelete(o *options) *cobra.Command {
 func topicRestore(o *options) *cobra.Command {
 	var what adminapi.BucketCommand
 	var configs []string
+	var do consent
 	var wait bool
 	cmd := &cobra.Command{Use: "restore TOPIC", Short: "Bring a topic back from a backup, or a tiered one that was deleted in the last seven days", Args: cobra.ExactArgs(1),
+		Long: "Bring a topic back from a backup, or a tiered one that was deleted in the last seven days. " +
+			"The command first warns if retention will delete restored records. At a terminal it then stops, unless you give --execute.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			set, err := pairs(configs)
 			if err == nil {
@@ -258,12 +261,11 @@ func topicRestore(o *options) *cobra.Command {
 				what.Configs[name] = *value
 			}
 			name := cmp.Or(what.As, what.Restore)
-			_, warned := what.Configs["retention.ms"]
+			confirm := o.run(func(ctx context.Context, s *session, _ []string) error { return s.mayRestore(ctx, what, &do) })
+			if err := confirm(cmd, args); err != nil {
+				return err
+			}
 			return o.executeAndWait(cmd, what, func(ctx context.Context, s *session) (bool, error) {
-				if !warned {
-					s.note("the topic's retention deletes restored records that have grown too old; a restore with -c retention.ms=-1 keeps them")
-					warned = true
-				}
 				if !wait {
 					fmt.Fprintf(s.errs, "%s created; each partition serves clients once it has its records\n", name)
 					return true, nil
@@ -275,7 +277,30 @@ func topicRestore(o *options) *cobra.Command {
 	cmd.Flags().StringArrayVarP(&configs, "config", "c", nil, "a config as name=value in place of the saved one; may be repeated")
 	cmd.Flags().StringVar(&what.As, "as", "", "another name for the restored topic")
 	cmd.Flags().BoolVar(&wait, "wait", false, "return when all partitions have their records")
+	do.flag(cmd.Flags())
 	return cmd
+}
+
+// mayRestore warns if retention will delete restored records, and returns an error if the restore
+// must not begin. A failed preview does not stop it, because even a damaged backup is worth restoring.
+func (s *session) mayRestore(ctx context.Context, what adminapi.BucketCommand, do *consent) error {
+	const advice = "a restore with -c retention.ms=-1 -c retention.bytes=-1 keeps them"
+	expiring, err := s.PreviewRestore(ctx, what)
+	for _, e := range expiring {
+		s.warn(e.String() + "; " + advice)
+	}
+	switch {
+	case do.given && !do.yes:
+		if err == nil && len(expiring) == 0 {
+			s.note("retention would keep the restored records")
+		}
+		return cmp.Or(err, errNotExecuted)
+	case !do.given && s.typed && len(expiring) > 0:
+		return errNotExecuted
+	case err != nil:
+		s.note("could not check whether retention will delete restored records; " + advice)
+	}
+	return nil
 }
 
 func topicRestored(ctx context.Context, s *session, name string) (bool, error) {

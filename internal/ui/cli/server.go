@@ -61,6 +61,7 @@ func Server(args []string, stdout, stderr io.Writer) int {
 		return settingsCode()
 	}
 	if f.check {
+		notes = append(notes, node.CheckRestore(context.Background(), cfg)...)
 		f.report(warnings, notes, stdout, stderr)
 		return 0
 	}

@@ -19,9 +19,8 @@ import (
 )
 
 // starts returns why a node with valid settings does not get ready.
-func starts(t *testing.T, args []string) error {
+func starts(t *testing.T, args []string, log *slog.Logger) error {
 	t.Helper()
-	log := slog.New(slog.DiscardHandler)
 	f, _ := parseServer(args, io.Discard)
 	if _, _, err := f.load(log); err != nil {
 		t.Fatalf("%v: %v", args, err)
@@ -78,7 +77,7 @@ func TestCheckAndStartAgree(t *testing.T) {
 		} else if strings.Contains(errs, "the start may fail") {
 			got = doubted
 		}
-		if err := starts(t, args); got != want || (err == nil) != (want == accepted) {
+		if err := starts(t, args, slog.New(slog.DiscardHandler)); got != want || (err == nil) != (want == accepted) {
 			t.Errorf("%s: %s, want %s; the start: %v\n%s", flags, got, want, err, errs)
 		}
 		first, _, _ := strings.Cut(flags, "=")

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
@@ -42,6 +44,23 @@ func (s *Cluster) Execute(ctx context.Context, cmd adminapi.BucketCommand) error
 		err = errors.New(result.Error)
 	}
 	return err
+}
+
+var errNoPreview = errors.New("the cluster can't preview a restore: it has no bucket, or runs release 0.5.0 or earlier")
+
+// PreviewRestore returns what retention would delete of the topic that cmd restores. With an error
+// the result is incomplete.
+func (s *Cluster) PreviewRestore(ctx context.Context, cmd adminapi.BucketCommand) ([]adminapi.Expiry, error) {
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.ValidateOnly = true // Older nodes then ignore the command.
+	result, err := sendTagged[adminapi.BucketResult](ctx, s, req, adminapi.BucketTag, cmd, errNoPreview)
+	if err != nil {
+		return nil, err
+	}
+	if result.Error != "" {
+		err = errors.New(result.Error)
+	}
+	return result.Expiring, err
 }
 
 // Summary is one line about the bucket.

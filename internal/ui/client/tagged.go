@@ -28,7 +28,11 @@ func describeTagged[T any](ctx context.Context, s *Cluster, tag uint32, query an
 
 // executeTagged is describeTagged for a command.
 func executeTagged[T any](ctx context.Context, s *Cluster, tag uint32, command any, missing error) (*T, error) {
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	return sendTagged[T](ctx, s, kmsg.NewPtrIncrementalAlterConfigsRequest(), tag, command, missing)
+}
+
+// sendTagged is executeTagged with a request that the caller has prepared.
+func sendTagged[T any](ctx context.Context, s *Cluster, req *kmsg.IncrementalAlterConfigsRequest, tag uint32, command any, missing error) (*T, error) {
 	adminapi.Put(&req.UnknownTags, tag, command)
 	// The client reaches only the brokers in its metadata, which leave a sick node out.
 	cluster, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, s.Client)

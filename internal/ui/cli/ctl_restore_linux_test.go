@@ -1,0 +1,91 @@
+package cli
+
+import (
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/testutil/long"
+)
+
+func TestEveryRestoreWarnsBeforeRetentionDeletesItsRecords(t *testing.T) {
+	long.Test(t)
+	bucket := "file://" + t.TempDir()
+	single(t, func(c *config.Node) {
+		c.Remote.URL = bucket
+		c.Kafka["log.retention.ms"] = "-1"
+		c.Kafka[config.RemoteTaskInterval] = "1000"
+	})
+	for topic, setting := range map[string]string{
+		"plain": "cleanup.policy=delete", "tiered": "remote.storage.enable=true", "table": "cleanup.policy=compact",
+	} {
+		must(t, "", "topic", "create", topic, "-p", "2", "-c", setting)
+		must(t, "a:1\nb:2\nc:3\n", "produce", topic, "-K", ":", "--time", time.Now().AddDate(0, 0, -30).Format(time.RFC3339))
+	}
+	must(t, "", "backup", "create", "b", "--wait")
+	const expires = "retention will delete about 3 of the 3 restored records of "
+
+	// A new cluster without the original's static config has the default retention of seven days.
+	fresh := strings.Fields("--kafka-addr=127.0.0.1:0 --admin-addr= --data-dir=" + t.TempDir())
+	takeOver := slices.Concat(fresh, []string{"--remote-url=" + bucket, "--take-over"})
+	rehearsal := slices.Concat(fresh, []string{"--remote-url=file://" + t.TempDir(), "--restore-from=" + bucket})
+	checks := func(want int, args []string, more ...string) {
+		t.Helper()
+		eventually(t, func() error { // The newest state is saved at intervals.
+			code, _, errs := check(slices.Concat(args, more)...)
+			if code != 0 || strings.Count(errs, expires) != want || strings.Contains(errs, "could not check") {
+				return fmt.Errorf("%v: code %d, want %d topics:\n%s", more, code, want, errs)
+			}
+			return nil
+		})
+	}
+	checks(2, takeOver, "--restore=b")
+	checks(2, takeOver, "--restore")
+	checks(2, rehearsal, "--restore=b")
+	checks(0, takeOver, "--restore=b", "--kafka-config=log.retention.ms=-1")
+	must(t, "", "config", "alter", "brokers", "--set", "log.retention.ms=31d")
+	checks(0, takeOver, "--restore")
+
+	log, err := os.Create(t.TempDir() + "/log")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	if err := starts(t, append(rehearsal, "--restore=b"), slog.New(slog.NewTextHandler(log, nil))); err != nil {
+		t.Fatal(err)
+	}
+	text, _ := os.ReadFile(log.Name())
+	before, _, restored := strings.Cut(string(text), "the metadata are restored")
+	if !restored || strings.Count(before, "expired=3 restored=3") != 2 {
+		t.Errorf("the log lacks the warnings:\n%s", text)
+	}
+
+	answers(t, "topic restore plain --from b --as x --execute=false", 1, "would keep")
+	answers(t, "topic restore plain --from b --as x -c retention.bytes=0 --execute=false", 1, expires+"x")
+	answers(t, "topic restore plain --from none --as x --execute=false", 1, "no complete backup")
+	answers(t, "topic restore tiered --from newest --as x -c retention.ms=29d --execute=false", 1, expires+"x")
+	must(t, "", "topic", "delete", "plain", "tiered")
+	must(t, "", "config", "alter", "brokers", "--set", "log.retention.ms=29d")
+	for _, c := range []struct {
+		args  string
+		code  int
+		warns bool
+	}{
+		{"plain --from b", 1, true},
+		{"tiered", 1, true},
+		{"tiered --execute", 0, true},
+		{"plain --from b --as kept -c retention.ms=-1", 0, false},
+		{"table --from b --as x", 0, false},
+	} {
+		code, screen := atTerminal(t, append([]string{bins.chronik, "topic", "restore"}, strings.Fields(c.args)...)...)
+		if code != c.code || strings.Contains(screen, expires) != c.warns {
+			t.Errorf("%s: code %d\n%s", c.args, code, screen)
+		}
+	}
+	answers(t, "topic restore plain --from b", 0, "keeps them plain created")
+}
