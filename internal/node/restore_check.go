@@ -26,7 +26,7 @@ func CheckRestore(ctx context.Context, cfg *config.Node) (notes []string) {
 	}
 	client := &objstore.Client{Store: store, Clock: clock.System{}, Timeout: 10 * time.Second}
 	defer client.Close()
-	cache := objformat.NewCache(client, clock.System{}, 8<<20)
+	cache := objformat.NewCache(client, clock.System{}, 64<<20)
 	defer cache.Close()
 	forecast := backup.Forecast{Source: cache, Clock: clock.System{}, Defaults: config.Layers{Static: cfg.Static()}}
 	expiring, err := forecast.Cluster(ctx, cfg.Remote.Restore)

@@ -112,7 +112,7 @@ type BucketResult struct {
 }
 
 // Expiry says how much of a topic its retention deletes right after a restore. The figures count
-// offsets. They are estimates, because they go by whole objects.
+// offsets. They are estimates, because retention deletes whole segments.
 type Expiry struct {
 	Topic    string `json:"topic"`
 	Expired  int64  `json:"expired"`

@@ -14,7 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
-// forecastTimeout bounds the forecast for a whole cluster, which reads one list for each partition.
+// forecastTimeout bounds the forecast for a whole cluster, which reads a list and a chunk of each partition.
 const forecastTimeout = time.Minute
 
 // ExpiryAdvice tells the operator of a cluster restore how to get the records that retention deletes.
@@ -97,8 +97,27 @@ func (f Forecast) partition(ctx context.Context, folder objformat.Folder, list s
 		return adminapi.Expiry{}, err
 	}
 	view := objformat.View{Cache: f.Source, Folder: folder, List: &saved.List}.Waiting(ctx)
-	start, err := view.Retained(r.InBucket(f.Clock.Now(), 0))
+	start, err := retainedStart(view, r, f.Clock.Now())
 	return adminapi.Expiry{Expired: start - saved.List.Start, Restored: saved.List.End - saved.List.Start}, err
+}
+
+// retainedStart returns the first offset of a list that a retention is certain to keep. A tiered
+// partition loses whole objects. Others are restored into segments, which may end within an object.
+func retainedStart(v objformat.View, r partition.Retention, now time.Time) (int64, error) {
+	since, bytes := r.InBucket(now, 0)
+	start, err := v.Retained(since, bytes)
+	if err != nil || v.List.Mode == objformat.Tiered {
+		return start, err
+	}
+	if size := v.List.Bytes(); size > bytes {
+		kept := float64(v.List.End-v.List.Start) * float64(bytes) / float64(size)
+		start = max(start, v.List.End-int64(kept))
+	}
+	if r.Age < 0 {
+		return start, nil
+	}
+	first, err := v.FirstSince(since, start)
+	return max(start, first.Offset), err
 }
 
 // PreviewRestore implements broker.Backups.

@@ -27,6 +27,9 @@ func TestEveryRestoreWarnsBeforeRetentionDeletesItsRecords(t *testing.T) {
 		must(t, "", "topic", "create", topic, "-p", "2", "-c", setting)
 		must(t, "a:1\nb:2\nc:3\n", "produce", topic, "-K", ":", "--time", time.Now().AddDate(0, 0, -30).Format(time.RFC3339))
 	}
+	must(t, "", "topic", "create", "mixed", "-p", "1", "-c", "retention.ms=-1")
+	must(t, "old\n", "produce", "mixed", "--time", "2020-01-01T00:00:00Z")
+	must(t, "new\n", "produce", "mixed")
 	must(t, "", "backup", "create", "b", "--wait")
 	const expires = "retention will delete about 3 of the 3 restored records of "
 
@@ -67,6 +70,9 @@ func TestEveryRestoreWarnsBeforeRetentionDeletesItsRecords(t *testing.T) {
 
 	answers(t, "topic restore plain --from b --as x --execute=false", 1, "would keep")
 	answers(t, "topic restore plain --from b --as x -c retention.bytes=0 --execute=false", 1, expires+"x")
+	for _, limit := range []string{"retention.ms=1d", "retention.bytes=100"} { // Both records are in one object.
+		answers(t, "topic restore mixed --from b --as x --execute=false -c "+limit, 1, "about 1 of the 2")
+	}
 	answers(t, "topic restore plain --from none --as x --execute=false", 1, "no complete backup")
 	answers(t, "topic restore tiered --from newest --as x -c retention.ms=29d --execute=false", 1, expires+"x")
 	must(t, "", "topic", "delete", "plain", "tiered")
