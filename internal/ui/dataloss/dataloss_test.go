@@ -100,7 +100,7 @@ var harmless = map[string]string{
 	"They only time the deletion of records that other configs have given up.": "segment.* internal.segment.bytes " +
 		"max.compaction.lag.ms min.cleanable.dirty.ratio log.cleaner.backoff.ms log.cleaner.dedupe.* log.cleaner.io.*",
 	"They matter only after a fault.": "write.caching flush.* unclean.leader.election.enable log.scrub.* " +
-		"remote.upload.interval.ms producer.id.expiration.ms",
+		"remote.upload.interval.ms producer.id.expiration.ms clock.jump.deletion.delay.ms",
 	"They decide where records are, and how fast they move.": "local.retention.* remote.copy.lag.* remote.log.copy.disable " +
 		"remote.fetch.* remote.log.manager.* *.replication.throttled.* leader.racks auto.partition.balance.* node.drain sick.node.*",
 	"It only permits the change of remote.storage.enable.": "remote.log.delete.on.disable",
