@@ -63,6 +63,26 @@ func (s *survey) profileOf(node int32) profile {
 	return profile{Processor: r.processor, Disk: r.disk, Network: network}
 }
 
+// baselineOf returns the profile against which other nodes are compared. Seconds without samples look
+// like seconds without delay, so only steady links count. A node is no baseline until it has enough of
+// them for a majority. By then it has also sampled its processor and its disk for that long.
+func (s *survey) baselineOf(node int32) (p profile, ok bool) {
+	var delays []time.Duration
+	for _, l := range s.reports[node].links {
+		if l.up && l.steady {
+			delays = append(delays, s.between(node, l.peer).delay)
+		}
+	}
+	needed := s.majority() - 1
+	if len(delays) < needed {
+		return profile{}, false
+	}
+	slices.Sort(delays)
+	p = s.profileOf(node)
+	p[Network].delay = delays[needed-1]
+	return p, true
+}
+
 func (p profile) worst() time.Duration {
 	return max(p[Processor].delay, p[Disk].delay, p[Network].delay)
 }
@@ -82,11 +102,15 @@ func (p profile) bottleneck(threshold time.Duration) Cause {
 // judge returns the nodes that are at fault now. accused says which ones are accused already.
 func (s *survey) judge(accused func(node int32) bool) (found []Finding) {
 	profiles := map[int32]profile{}
+	var baselines []profile
 	for id := range s.reports {
 		profiles[id] = s.profileOf(id)
+		if p, ok := s.baselineOf(id); ok {
+			baselines = append(baselines, p)
+		}
 	}
 	for _, id := range s.nodes {
-		if f, slow := s.slow(id, profiles); slow {
+		if f, slow := s.slow(id, profiles[id], baselines); slow {
 			found = append(found, f)
 		}
 	}
@@ -97,15 +121,14 @@ func (s *survey) judge(accused func(node int32) bool) (found []Finding) {
 // bottleneck, and faster as a whole. One of them must also do about as much work there, or the node
 // itself must have done so. One that is slow because it does more is busy, and its load would only move
 // with its leaderships.
-func (s *survey) slow(node int32, profiles map[int32]profile) (Finding, bool) {
-	p := profiles[node]
+func (s *survey) slow(node int32, p profile, baselines []profile) (Finding, bool) {
 	stage := p.bottleneck(s.threshold)
 	if p[stage].delay < s.threshold {
 		return Finding{}, false
 	}
 	var faster []time.Duration
 	comparable := p[stage].work <= s.abilities[node][stage].work+lightWork[stage]/4
-	for _, other := range profiles {
+	for _, other := range baselines {
 		if s.muchFaster(other, p, stage) {
 			faster = append(faster, other[stage].delay)
 			comparable = comparable || p[stage].work <= other[stage].work*3/2+lightWork[stage]
