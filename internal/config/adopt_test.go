@@ -245,3 +245,31 @@ func FuzzProperties(f *testing.F) {
 		}
 	})
 }
+
+func TestTimersOfUnsupportedAuthenticationAreAccepted(t *testing.T) {
+	for setting, accepted := range map[string]bool{
+		"sasl.kerberos.min.time.before.relogin=45000":  true,
+		"sasl.kerberos.ticket.renew.jitter=0.1":        true,
+		"sasl.login.refresh.window.factor=0.7":         true,
+		"sasl.login.read.timeout.ms=1000":              true,
+		"delegation.token.expiry.time.ms=1000":         true,
+		"sasl.kerberos.min.time.before.relogin=soon":   false,
+		"sasl.kerberos.service.name=kafka":             false,
+		"sasl.kerberos.principal.to.local.rules=RULE:": false,
+		"sasl.login.class=com.example.Login":           false,
+	} {
+		name, value, _ := strings.Cut(setting, "=")
+		d, _ := Brokers.Lookup(name)
+		if err := d.Validate(value); (err == nil) != accepted {
+			t.Errorf("%s at run time: %v", setting, err)
+		}
+		n, _, _ := load(t, []string{"--kafka-config", setting}, nil, "")
+		if err := n.Validate(); (err == nil) != accepted {
+			t.Errorf("%s as a flag: %v", setting, err)
+		}
+	}
+	n := loadProperties(t, "listener.name.outside.oauthbearer.sasl.login.refresh.window.factor=0.7\n")
+	if err := n.Validate(); err != nil {
+		t.Errorf("a timer of one listener: %v", err)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	_ "embed"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -187,6 +188,9 @@ func ofSecurity(name string) bool {
 		OAuthKeys, OAuthIssuer, OAuthAudience, OAuthUserClaim, OAuthSkew, OAuthRefresh, OAuthBackoff, OAuthMaxBackoff:
 		return false // these take effect
 	}
+	if isAuthTimer(name) {
+		return false
+	}
 	if rest, ok := strings.CutPrefix(name, "listener.name."); ok {
 		return strings.Contains(rest, ".ssl.") || strings.Contains(rest, ".sasl.") || strings.Contains(rest, "principal.builder")
 	}
@@ -196,6 +200,20 @@ func ofSecurity(name string) bool {
 		}
 	}
 	return false
+}
+
+// authTimers are the prefixes of the configs that only set the timing of Kerberos, of delegation tokens,
+// or of a broker's own SASL login. They protect nothing. The configs that enable those are rejected.
+var authTimers = []string{
+	"sasl.kerberos.min.time.", "sasl.kerberos.ticket.renew.",
+	"sasl.login.connect.timeout.", "sasl.login.read.timeout.", "sasl.login.refresh.", "sasl.login.retry.",
+	"sasl.oauthbearer.assertion.claim.exp.", "sasl.oauthbearer.assertion.claim.nbf.",
+	"delegation.token.expiry.", "delegation.token.max.lifetime.",
+}
+
+// isAuthTimer reports whether a config is one of authTimers, with or without a listener's prefix.
+func isAuthTimer(name string) bool {
+	return slices.ContainsFunc(authTimers, func(prefix string) bool { return strings.Contains(name, prefix) })
 }
 
 // protects reports whether a value of such a config asks for protection. Some of them have values
