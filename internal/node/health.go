@@ -1,9 +1,12 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
@@ -18,8 +21,8 @@ const (
 	// listedPartitions is how many partitions /readyz and /healthz name at most.
 	listedPartitions = 20
 	// watchInterval is how often the node checks whether to log that partitions lack a replica or a
-	// leader. It logs a state only after two checks in a row have found it, because elections and
-	// new topics are over by then.
+	// leader. It logs a state only after two checks in a row have found it, because elections are
+	// over by then.
 	watchInterval = 5 * time.Second
 )
 
@@ -31,13 +34,39 @@ const (
 )
 
 // partitionHealth is the last judgement about the partitions of the cluster.
-type partitionHealth struct{ remembered[gossip.Health] }
+type partitionHealth struct {
+	remembered[gossip.Health]
+	created newGroups
+}
+
+// newGroups knows which Raft groups were created since the check before the last one, which is one or
+// two watchInterval ago. It relies on their ascending ids.
+type newGroups struct {
+	mu sync.Mutex
+	// These are the image's NextGroup at the last two checks, and 0 before the first.
+	previous, last uint64
+}
+
+// check records the id that the next Raft group will get.
+func (g *newGroups) check(nextGroup uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.previous = cmp.Or(g.last, nextGroup)
+	g.last = nextGroup
+}
+
+// first returns the lowest id of a new Raft group. None is new before the first check.
+func (g *newGroups) first() uint64 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return cmp.Or(g.previous, math.MaxUint64)
+}
 
 // of returns the health of the cluster's partitions, as this node sees it. The result may be a
 // second old.
 func (h *partitionHealth) of(c *Core) gossip.Health {
 	return h.get(c.env.Clock, healthAge, func() gossip.Health {
-		return gossip.Examine(c.view, c.cfg.ID(), c.metadata.Image(), listedPartitions)
+		return gossip.Examine(c.view, c.cfg.ID(), c.metadata.Image(), h.created.first(), listedPartitions)
 	})
 }
 
@@ -81,6 +110,7 @@ func (n *Node) watchPartitions(c *Core) {
 	defer tick.Stop()
 	told, seen := allSound, allSound
 	for {
+		n.health.created.check(c.metadata.Image().NextGroup)
 		select {
 		case <-n.ctx.Done():
 			return

@@ -210,3 +210,16 @@ func TestLogSaysThatPartitionsSuffer(t *testing.T) {
 	nodes[2].start()
 	eventually(t, says(`level=INFO msg="`+allSound+`"`))
 }
+
+func TestAPartitionIsNewForTwoChecks(t *testing.T) {
+	var g newGroups
+	if first := g.first(); first < 10 {
+		t.Errorf("partitions from %d on count as new while the node starts", first)
+	}
+	for i, c := range []struct{ nextGroup, want uint64 }{{10, 10}, {20, 10}, {30, 20}, {30, 30}} {
+		g.check(c.nextGroup)
+		if got := g.first(); got != c.want {
+			t.Errorf("check %d: partitions from %d on are new, want %d", i, got, c.want)
+		}
+	}
+}

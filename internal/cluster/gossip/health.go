@@ -116,15 +116,22 @@ type Health struct {
 }
 
 // Examine judges all partitions of an image, and lists at most so many of those that suffer.
-func Examine(o Observer, self int32, img *metadata.Image, most int) Health {
+//
+// Raft groups with ids from firstNew on have just been created. While all their nodes are alive they
+// count as healthy, because they still have to open their replicas and elect their first leader.
+func Examine(o Observer, self int32, img *metadata.Image, firstNew uint64, most int) Health {
 	h := Health{Partitions: img.Groups.Len()}
 	live := make(map[int32]bool, len(img.Nodes))
 	for id := range img.Nodes {
 		live[id] = o.Live(id)
 	}
 	seen := snapshot{o, live}
+	offline := func(r metadata.Replica) bool { return !live[r.Node] }
 	for group, ref := range img.Groups.All() {
 		p := ref.Partition
+		if group >= firstNew && !slices.ContainsFunc(p.Replicas, offline) {
+			continue
+		}
 		leader, _ := LeaderOf(seen, img, group)
 		lacks := lacksReplica(seen, img, p)
 		if leader >= 0 && !lacks {
