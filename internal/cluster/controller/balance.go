@@ -98,6 +98,14 @@ func (c *Controller) Balance(ctx context.Context, use Usage) (more bool, err err
 	return more, c.carryOut(ctx, img, plan.Moves)
 }
 
+// pauseBalancing starts Config.ManualMovePause for a request that assigns replicas, unless it is a dry
+// run or the balancer's own.
+func (r *round) pauseBalancing(d *decision) {
+	if d.planned == nil && !d.ask.ValidateOnly {
+		r.c.orderedAt.Store(new(r.c.cfg.Clock.Now()))
+	}
+}
+
 // leaving returns the nodes that are to hold nothing, ascending: those that are drained, and if
 // absent ones count, those that have been away for too long. If many are away, the fault is
 // probably elsewhere, and the others could not hold everything.

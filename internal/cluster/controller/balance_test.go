@@ -41,6 +41,7 @@ func newBalanced(t *testing.T, nodes int, topics ...NewTopic) *balanced {
 	})
 	b.c = fc.ctl(1)
 	mustCreate(t, b.c, topics...)
+	b.c.orderedAt.Store(0) // The topics count as old, even those with an explicit assignment.
 	return b
 }
 
@@ -360,5 +361,43 @@ func TestAFullDiskGetsNothingWhileItsReportIsMissing(t *testing.T) {
 	}
 	if n := b.held()[2]; n != 0 {
 		t.Errorf("%d partitions move to the full disk", n)
+	}
+}
+
+func TestAnExplicitAssignmentPausesBalancing(t *testing.T) {
+	topic := []NewTopic{placed("new", 12, 1, 2, 3)}
+	more := []NewPartitions{{Name: "t", Count: 24, Assignments: topic[0].Assignments}}
+	unassigned := []NewTopic{{Name: "new", Partitions: 1, ReplicationFactor: 3}}
+	invalid := []NewTopic{placed("new", 1, 1, 2, 9)}
+	ctx := testContext(t)
+	for _, c := range []struct {
+		name    string
+		request func(*Controller)
+		pauses  bool
+	}{
+		{"a new topic", func(c *Controller) { c.CreateTopics(ctx, topic, false) }, true},
+		{"more partitions", func(c *Controller) { c.CreatePartitions(ctx, more, false) }, true},
+		{"a dry run", func(c *Controller) { c.CreateTopics(ctx, topic, true) }, false},
+		{"a rejected assignment", func(c *Controller) { c.CreateTopics(ctx, invalid, false) }, false},
+		{"no assignment", func(c *Controller) { c.CreateTopics(ctx, unassigned, false) }, false},
+	} {
+		b := newBalanced(t, 3, placed("t", 12, 1, 2, 3))
+		reorders := func() bool {
+			b.run()
+			for _, ref := range b.c.machine.Image().Groups.All() {
+				if len(ref.Topic.Partitions) > 1 && ref.Partition.Nodes()[0] != 1 {
+					return true
+				}
+			}
+			return false
+		}
+		c.request(b.c)
+		if got := reorders(); got == c.pauses {
+			t.Errorf("%s: replicas were reordered: %v", c.name, got)
+		}
+		b.clk.ahead.Add(int64(b.c.cfg.ManualMovePause))
+		if !reorders() {
+			t.Errorf("%s: balancing does not resume", c.name)
+		}
 	}
 }

@@ -153,7 +153,7 @@ type Controller struct {
 
 	answers lastAnswers // Step alone uses them
 
-	orderedAt atomic.Pointer[time.Time] // when a client has last ordered moves; nil if never
+	orderedAt atomic.Pointer[time.Time] // when a client has last assigned replicas; nil if never
 
 	// The goroutine that calls Grow and Balance alone uses these.
 	growth    growth

@@ -98,9 +98,7 @@ func (r *round) reassign(d *decision, w *controllerpb.AskReassign, mark metadata
 	if len(op.Partitions) == 0 || d.ask.ValidateOnly {
 		return nil
 	}
-	if d.planned == nil {
-		r.c.orderedAt.Store(new(r.c.cfg.Clock.Now()))
-	}
+	r.pauseBalancing(d)
 	return &controllerpb.Command{Op: &controllerpb.Command_ChangeReplicas{ChangeReplicas: op}}
 }
 

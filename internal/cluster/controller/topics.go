@@ -75,6 +75,9 @@ func (r *round) createTopics(d *decision, asked []*controllerpb.AskCreateTopics_
 		r.partitions += len(made.Partitions)
 		r.folded[metadata.Fold(t.Name)] = t.Name
 		op.Topics = append(op.Topics, made)
+		if len(t.Assignments) > 0 {
+			r.pauseBalancing(d)
+		}
 		return &controllerpb.Item{Name: t.Name, Id: id[:], Partitions: int32(len(made.Partitions)),
 			ReplicationFactor: int32(len(made.Partitions[0].Nodes))}, proto.Size(made) + 4, nil
 	})
@@ -267,6 +270,9 @@ func (r *round) createPartitions(d *decision, asked []*controllerpb.AskCreatePar
 		}
 		r.partitions += len(more.Partitions)
 		op.Topics = append(op.Topics, more)
+		if len(t.Assignments) > 0 {
+			r.pauseBalancing(d)
+		}
 		item := describe(have)
 		item.Partitions = t.Count
 		return item, proto.Size(more) + 4, nil
