@@ -20,7 +20,19 @@ type Connection struct {
 	// Local and Remote are the addresses of the two ends. Behind a load balancer, Remote is the
 	// balancer's.
 	Local, Remote net.Addr
-	// Socket says whether the client has closed the connection, even if some of its requests are
-	// still unread. It is nil for a connection without a socket.
-	Socket interface{ ClosedByClient() bool }
+	// Socket is nil for a connection without a socket.
+	Socket Socket
+}
+
+// Socket is the server's end of a Connection. Only the first stage of a request may call Linger and
+// Closing.
+type Socket interface {
+	// ClosedByClient says whether the client has closed the connection, even if some of its requests
+	// are still unread.
+	ClosedByClient() bool
+	// Linger has a stopping server close only its own direction at first, and read the requests that
+	// the client sends until it notices.
+	Linger()
+	// Closing says whether that close has begun, so that new requests get no response.
+	Closing() bool
 }

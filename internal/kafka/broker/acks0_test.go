@@ -57,6 +57,31 @@ func TestAcks0IsForwardedAfterTheLeaderChangeIsOld(t *testing.T) {
 	}
 }
 
+// A producer with acks=0 goes on sending until it notices that the node has ended the connection.
+func TestAStoppingNodeForwardsAcks0UntilTheClientCloses(t *testing.T) {
+	f := newFleet(t, 2)
+	topic := f.topic("t", 1, 2)
+	c := f.nodes[1].dial(t)
+	c.send(9, produceReq(topic, 0, batch(t, "before", 1), 0))
+	ask[*kmsg.ApiVersionsResponse](c, 0, kmsg.NewPtrApiVersionsRequest())
+	stopped := make(chan error, 1)
+	go func() { stopped <- f.nodes[1].srv.Shutdown(t.Context()) }()
+	if _, err := io.Copy(io.Discard, c.nc); err != nil {
+		t.Fatal(err)
+	}
+	// The client will retry this batch at another node, so writing it here would duplicate it.
+	c.send(9, produceReq(topic, -1, batch(t, "retried", 10), 0))
+	c.send(0, kmsg.NewPtrApiVersionsRequest())
+	c.send(9, produceReq(topic, 0, batch(t, "after", 1), 0))
+	c.nc.Close()
+	if err := <-stopped; err != nil {
+		t.Fatal(err)
+	}
+	if n := f.part("t", 0).written(); n != 2 {
+		t.Errorf("%d records are written, want the 2 with acks=0", n)
+	}
+}
+
 // written returns the number of records in the log.
 func (d *partData) written() int64 {
 	d.mu.Lock()

@@ -29,6 +29,7 @@ type conn struct {
 	b        *Broker
 	mode     request.ListenerConfig
 	remote   net.Addr
+	socket   auth.Socket // may be nil
 	session  *access.Session
 	produce  *produce.Conn
 	standing standing
@@ -47,7 +48,7 @@ type (
 // login is not nil on a SASL listener: it takes the client's frames until the client has logged in.
 // hold is called before each frame is read, and waits while the client has used up a quota.
 func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFunc, hold func(context.Context), closed func()) {
-	c := &conn{b: b, mode: b.listenerMode(client.Listener), remote: client.Remote, produce: b.produce.Connect()}
+	c := &conn{b: b, mode: b.listenerMode(client.Listener), remote: client.Remote, socket: client.Socket, produce: b.produce.Connect()}
 	if a, ok := client.Local.(*net.TCPAddr); ok && c.mode.OneAddress && c.mode.Port == 0 {
 		c.mode.Port = int32(a.Port)
 	}
@@ -151,6 +152,15 @@ func (c *call) begin(ctx context.Context, a *api, r *walked) (err error) {
 	if err := r.decode(); err != nil {
 		b.metrics.malformed(c.rc.Key)
 		return err
+	}
+	if socket := c.conn.socket; socket != nil {
+		if req, ok := c.req.(*kmsg.ProduceRequest); ok && req.Acks == 0 {
+			socket.Linger()
+		} else if socket.Closing() {
+			// The client gets no response and will retry elsewhere, so the request must have no effect.
+			c.second = func(context.Context) (kmsg.Response, error) { return nil, nil }
+			return nil
+		}
 	}
 	if a.start != nil {
 		c.second, err = a.start(c.conn, ctx, &c.rc, c.req)

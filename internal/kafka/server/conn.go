@@ -38,6 +38,7 @@ type conn struct {
 	received bool      // the client has sent something
 	deadline time.Time // the read deadline that is set, zero if there is none; see readPrefix
 	writer   sync.WaitGroup
+	linger   linger
 
 	// Used by the goroutine that finishes requests: the reader while no request waits, otherwise
 	// the writer.
@@ -123,7 +124,7 @@ func (c *conn) connect() (closed func(), err error) {
 var inThePast = time.Unix(1, 0)
 
 // drain makes the reader stop after the current frame, or within it if the rest has not arrived.
-// Requests that were begun are answered.
+// Requests that were begun are answered. A connection that lingers is read for longer (linger.go).
 func (c *conn) drain() {
 	c.draining.Store(true)
 	c.nc.SetReadDeadline(inThePast)
@@ -178,7 +179,7 @@ func (c *conn) wait() {
 // readRequest reads a frame of the given size and begins its request. The request is finished here
 // or by the writer.
 func (c *conn) readRequest(size int) error {
-	frame, err := readFrame(&c.in, size, c)
+	frame, err := readFrame(c, size, c)
 	c.acct.settle()
 	if err != nil {
 		c.acct.release()
@@ -257,7 +258,7 @@ func (c *conn) readPrefix(prefix []byte) error {
 				c.setDeadline(due)
 			}
 		}
-		n, err := c.in.Read(prefix[have:])
+		n, err := c.Read(prefix[have:])
 		have += n
 		switch {
 		case n > 0 && have < len(prefix): // the rest must follow soon

@@ -140,6 +140,9 @@ type Config struct {
 	// heldLooks is how many checks of watch in a row must find a client waiting for its quota
 	// before makeRoom may close its connection; default 10.
 	heldLooks int
+	// lingerLimit is how long a lingering close reads, and lingerIdle how long the client may send
+	// nothing meanwhile. Defaults 2 s and 500 ms.
+	lingerLimit, lingerIdle time.Duration
 }
 
 func (c *Config) setDefaults() {
@@ -156,6 +159,8 @@ func (c *Config) setDefaults() {
 	defaults.Set(&c.MinRate, 64<<10)
 	defaults.Set(&c.writeStep, time.Second)
 	defaults.Set(&c.heldLooks, 10)
+	defaults.Set(&c.lingerLimit, 2*time.Second)
+	defaults.Set(&c.lingerIdle, 500*time.Millisecond)
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
