@@ -41,7 +41,7 @@ func newBalanced(t *testing.T, nodes int, topics ...NewTopic) *balanced {
 	})
 	b.c = fc.ctl(1)
 	mustCreate(t, b.c, topics...)
-	b.c.orderedAt.Store(0) // The topics count as old, even those with an explicit assignment.
+	b.c.orderedAt.Store(nil) // The topics count as old, even those with an explicit assignment.
 	return b
 }
 
