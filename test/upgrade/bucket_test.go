@@ -38,17 +38,27 @@ func (c *cluster) checkTiered(step int) {
 	c.checkNumbered(tieredTopic, step)
 }
 
+// createBackup makes a backup, which must be consistent unless a node runs a release before 0.5.0.
+func (f *features) createBackup(name string) {
+	c := f.c
+	c.t.Helper()
+	consistent := !slices.ContainsFunc(c.Nodes, func(n *harness.Node) bool { return c.runs[n.ID].release < v050 })
+	f.Application.duringBackup(c, name, func() {
+		printed := c.chronik("", "backup", "create", name, "--wait")
+		if consistent && strings.Contains(printed, "not one moment") {
+			c.t.Errorf("%s: the backup is not consistent:\n%s", c.versions(), printed)
+		}
+	})
+}
+
 // checkBackups makes a backup. It then restores a tiered topic and another one from it, from the
 // one before it, and from the first backup. So each release reads those of the other.
 func (f *features) checkBackups() {
 	c := f.c
 	c.t.Helper()
 	latest := fmt.Sprint("step-", f.Steps)
-	printed := c.chronik("", "backup", "create", latest, "--wait")
-	upgraded := !slices.ContainsFunc(c.Nodes, func(n *harness.Node) bool { return c.runs[n.ID] == older })
-	if upgraded && strings.Contains(printed, "not one moment") {
-		c.t.Errorf("all nodes are upgraded, and the backup is not one moment:\n%s", printed)
-	}
+	f.createBackup(latest)
+	f.Application.checkBackup(c, latest)
 	steps := map[string]int{firstBackup: 1, latest: f.Steps}
 	if f.Steps > 2 {
 		steps[fmt.Sprint("step-", f.Steps-1)] = f.Steps - 1
@@ -72,13 +82,12 @@ func (f *features) restoreCluster() *cluster {
 	t := f.c.t
 	t.Helper()
 	c := newClusterOf(t, f.c.runs[f.c.Nodes[0].ID], t.TempDir(), 1)
-	c.addRegistry()
-	places := []string{"--remote-url", "file://" + t.TempDir(), "--restore=" + firstBackup, "--restore-from", f.bucketURL()}
-	c.own = func(n *harness.Node) []string { return slices.Concat(featureConfigs, registryFlags(n), places) }
+	f.configure(c, "--remote-url", "file://"+t.TempDir(), "--restore="+firstBackup, "--restore-from", f.bucketURL())
 	c.serveHere(f.c.clock)
 	c.checkNumbered(tieredTopic, 1)
 	c.checkNumbered(mirrorTopic, 1)
 	c.checkQueues(1)
 	c.checkSchemas(f.Schemas[:len(schemaKinds)])
+	f.Application.checkRestored(c)
 	return c
 }

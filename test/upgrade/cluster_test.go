@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/testutil/freeport"
 	"github.com/chronik-go/chronik/test/harness"
 )
 
@@ -37,6 +38,8 @@ type cluster struct {
 	own func(*harness.Node) []string
 	// clock is the time of the nodes.
 	clock clock.Clock
+	// gateways are the addresses of the nodes' HTTP gateways.
+	gateways []string
 }
 
 // startCluster starts three servers. Their log files are as small as possible, so that a node that
@@ -79,6 +82,19 @@ func newClusterOf(t *testing.T, b *build, dir string, size int, flags ...string)
 		c.Stop()
 	})
 	return c
+}
+
+// freeAddresses returns an unused address for each node.
+func (c *cluster) freeAddresses() (addrs []string) {
+	c.t.Helper()
+	ports, err := freeport.Ports(len(c.Nodes))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	for _, port := range ports {
+		addrs = append(addrs, fmt.Sprintf("127.0.0.1:%d", port))
+	}
+	return addrs
 }
 
 // use makes the next start of a node run the server of a release.

@@ -32,7 +32,7 @@ type step struct {
 // address of a node, and REGISTRY for its schema registry.
 func script(t *testing.T) []step {
 	known := commands(t, older, nil)
-	return slices.DeleteFunc([]step{
+	steps := slices.DeleteFunc([]step{
 		{args: "cluster restart-ready 3 --wait"},
 		{args: "topic create orders -p 3 -r 3 -c retention.ms=86400000 -c cleanup.policy=delete"},
 		{args: "topic create dry -p 3 --dry-run"},
@@ -129,6 +129,34 @@ func script(t *testing.T) []step {
 		second, _, _ := strings.Cut(rest, " ")
 		return known[name] == nil && known[name+" "+second] == nil && second != "ls"
 	})
+	if older.release >= v050 {
+		steps = append(steps, queueScript...)
+	}
+	return steps
+}
+
+const queueFile = `
+cluster: {configs: {authorizer.mode: trial}}
+topics:
+  - {name: mails, partitions: 1}
+  - {name: dlq.mails, partitions: 1, configs: {errors.deadletterqueue.group.enable: true}}
+groups:
+  - {name: senders, configs: {share.auto.offset.reset: earliest, errors.deadletterqueue.topic.name: dlq.mails}}
+acls:
+  - {principal: shop, allow: write, topic: mails}
+`
+
+// queueScript creates a queue from a cluster file, and requeues a rejected job.
+var queueScript = []step{
+	{args: "apply -f - --check", input: queueFile, exact: true, fails: true},
+	{args: "apply -f - -o json", input: queueFile, exact: true},
+	{args: "apply -f - --execute", input: queueFile, exact: true},
+	{args: "produce mails", input: "ann\n"},
+	{args: "consume mails --share senders --count 1 --ack reject", exact: true},
+	{args: "consume dlq.mails --from start --count 1"},
+	{args: "group requeue senders --execute"},
+	{args: "consume mails --until-end", exact: true},
+	{args: "export"},
 }
 
 // alone are the commands that the script leaves out, because they need no cluster or start their

@@ -14,9 +14,10 @@ import (
 //
 // A nil *features stands for an earlier release, and its methods do nothing.
 type features struct {
-	Steps   int
-	Schemas []schemaVersion
-	Streams []*streamsGroup
+	Steps       int
+	Schemas     []schemaVersion
+	Streams     []*streamsGroup
+	Application *application // nil before 0.5.0
 
 	c      *cluster
 	source *cluster // of the link
@@ -52,6 +53,9 @@ func prepareFeatures(c *cluster) *features {
 	source := newClusterOf(c.t, older, filepath.Join(dir, sourceDir), 1)
 	source.startAll()
 	f := &features{}
+	if older.release >= v050 {
+		f.Application = &application{Chains: map[string]int64{}}
+	}
 	f.attach(c, source)
 	return f
 }
@@ -62,10 +66,20 @@ func (f *features) attach(c, source *cluster) {
 	c.t.Helper()
 	f.c, f.source, f.dir = c, source, filepath.Dir(c.Nodes[0].Dir)
 	f.nameSource()
+	f.configure(c, "--remote-url", f.bucketURL(), "--links-dir", filepath.Join(f.dir, linksDir))
+}
+
+// configure gives a cluster that is not started yet the flags that the features need, and further ones.
+func (f *features) configure(c *cluster, further ...string) {
+	c.t.Helper()
 	c.addRegistry()
+	c.gateways = c.freeAddresses()
 	c.own = func(n *harness.Node) []string {
-		places := []string{"--remote-url", f.bucketURL(), "--links-dir", filepath.Join(f.dir, linksDir)}
-		return slices.Concat(featureConfigs, registryFlags(n), places)
+		flags := slices.Concat(featureConfigs, registryFlags(n), further)
+		if f.Application == nil {
+			return flags
+		}
+		return slices.Concat(flags, applicationConfigs, []string{"--http-addr", c.gateways[n.ID-1]})
 	}
 }
 
@@ -77,12 +91,13 @@ func (f *features) fill() {
 		return
 	}
 	f.c.t.Helper()
+	f.Application.create(f.c)
 	f.createLink()
 	f.c.createTiered()
 	f.c.createQueues()
 	f.Streams = f.c.createStreams()
 	f.goOn()
-	f.c.chronik("", "backup", "create", firstBackup, "--wait")
+	f.createBackup(firstBackup)
 }
 
 // goOn takes the next step. No node may be down.
@@ -105,6 +120,7 @@ func (f *features) goOn() {
 		g.check(c)
 		g.replaceMember(c, f.Steps)
 	}
+	f.Application.goOn(c, f.Steps)
 	c.checkTiered(f.Steps)
 	c.checkNumbered(mirrorTopic, f.Steps)
 	if f.Steps > 1 {

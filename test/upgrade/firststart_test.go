@@ -26,6 +26,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/test/harness"
+	"github.com/chronik-go/chronik/test/oracle"
 )
 
 // lonely is a cluster of one node, and what it has acknowledged.
@@ -181,6 +182,8 @@ func (l *lonely) read(ctx context.Context, topic string) map[int64]*kgo.Record {
 	cl := l.client(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.FetchMaxWait(100*time.Millisecond), kgo.KeepControlRecords())
 	defer cl.Close()
+	_, err := oracle.EndOffsets(ctx, []string{l.addr}, map[string]int32{topic: 1}) // A ready node may still be electing leaders.
+	l.must(err)
 	ends, err := kadm.NewClient(cl).ListCommittedOffsets(ctx, topic)
 	l.must(err, ends.Error())
 	end, _ := ends.Lookup(topic, 0)

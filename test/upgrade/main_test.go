@@ -15,7 +15,9 @@
 //   - topics can be created, changed, grown, moved and deleted.
 //
 // From release 0.4.0 on, the cluster also has schemas, share groups, streams groups, a tiered topic,
-// backups and a link. After each server they are as they were, and do further work.
+// backups and a link. From 0.5.0 on, it has a cluster file, ordered and delayed jobs, HTTP cursors,
+// schema validation and consistent backups. After each server they are as they were, and do further
+// work.
 //
 // New servers catch up from old ones and the other way round, and a server of each release joins a
 // cluster of the other. A server of the old release refuses the directories that this build has
@@ -53,6 +55,7 @@ const (
 	v020
 	v030
 	v040
+	v050
 	unreleased
 
 	releaseBefore = unreleased - 1
@@ -63,6 +66,7 @@ var releases = [unreleased]struct{ version, commit string }{
 	v020: {"0.2.0", "e197422a4b54"},
 	v030: {"0.3.0", "ca231d9d"},
 	v040: {"0.4.0", "e2732a96"},
+	v050: {"0.5.0", "74af6e0f"},
 }
 
 // releaseOf returns the release of a commit, given by its full hash.

@@ -32,14 +32,20 @@ func (c *cluster) newClient(opts ...kgo.Opt) *kgo.Client {
 // write writes the records from one offset up to another to each partition of a topic.
 func (c *cluster) write(topic string, partitions int32, from, to int64, value func(part int32, offset int64) string) {
 	c.t.Helper()
-	cl := c.newClient(kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	defer cl.Close()
 	var records []*kgo.Record
 	for part := range partitions {
 		for offset := from; offset < to; offset++ {
-			records = append(records, &kgo.Record{Topic: topic, Partition: part, Value: []byte(value(part, offset)), Timestamp: c.clock.Now()})
+			records = append(records, &kgo.Record{Partition: part, Value: []byte(value(part, offset)), Timestamp: c.clock.Now()})
 		}
 	}
+	c.writeRecords(topic, records)
+}
+
+// writeRecords writes records to the partitions that they name.
+func (c *cluster) writeRecords(topic string, records []*kgo.Record) {
+	c.t.Helper()
+	cl := c.newClient(kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	defer cl.Close()
 	c.within("writing to "+topic, func(ctx context.Context) error { return cl.ProduceSync(ctx, records...).FirstErr() })
 }
 

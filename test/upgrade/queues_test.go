@@ -109,6 +109,11 @@ func (c *cluster) work(group string, step int) {
 
 // oneJobIsLeft returns an error unless the released jobs of a step are all that a group has to do.
 func (c *cluster) oneJobIsLeft(ctx context.Context, group string, step int) error {
+	return c.queueIsAt(ctx, group, firstJob(step), 1)
+}
+
+// queueIsAt returns an error unless a share group has a start offset and a lag in each partition.
+func (c *cluster) queueIsAt(ctx context.Context, group string, start, lag int64) error {
 	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 	req.Groups = []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}
 	res, err := req.RequestWith(ctx, c.client)
@@ -122,8 +127,8 @@ func (c *cluster) oneJobIsLeft(ctx context.Context, group string, step int) erro
 		if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 			return err
 		}
-		if p.StartOffset != firstJob(step) || p.Lag != 1 {
-			return fmt.Errorf("partition %d starts at %d with a lag of %d, want %d and 1", p.Partition, p.StartOffset, p.Lag, firstJob(step))
+		if p.StartOffset != start || p.Lag != lag {
+			return fmt.Errorf("partition %d starts at %d with a lag of %d, want %d and %d", p.Partition, p.StartOffset, p.Lag, start, lag)
 		}
 	}
 	return nil

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chronik-go/chronik/internal/testutil/freeport"
 	"github.com/chronik-go/chronik/test/harness"
 )
 
@@ -59,12 +58,8 @@ func jsonSchema(version int) string {
 // addRegistry gives each node an address for the schema registry.
 func (c *cluster) addRegistry() {
 	c.t.Helper()
-	ports, err := freeport.Ports(len(c.Nodes))
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	for i, n := range c.Nodes {
-		n.Registry = fmt.Sprintf("127.0.0.1:%d", ports[i])
+	for i, addr := range c.freeAddresses() {
+		c.Nodes[i].Registry = addr
 	}
 }
 

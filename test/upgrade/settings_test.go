@@ -22,7 +22,7 @@ import (
 type server struct {
 	t      *testing.T
 	dir    string // its data directory
-	ports  []int  // for Kafka, raft, admin and schemas
+	ports  []int  // for Kafka, raft, admin, schemas and HTTP
 	values map[string]string
 }
 
@@ -32,7 +32,7 @@ var settingLine = regexp.MustCompile(`(?m)^ +--([a-z-]+)( [a-z@:=,.]+)? .*\((CHR
 // default if there is one.
 func newServer(t *testing.T) *server {
 	t.Helper()
-	ports, err := freeport.Ports(4)
+	ports, err := freeport.Ports(5)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,8 @@ func newServer(t *testing.T) *server {
 		"auto-create-topics": "false", "num-partitions": "3", "replication-factor": "1", "memory-limit": "2GiB", "log-format": "json", "log-level": "warn",
 		"peer-tls": "off", "certificate-names": "DEFAULT", "metrics-access": "everyone", "console-access": "everyone",
 		"audit-log": filepath.Join(t.TempDir(), "audit.log"), "schema-registry-addr": fmt.Sprintf("127.0.0.1:%d", ports[3]),
-		"schema-registry-access": "everyone", "remote-url": "file://" + t.TempDir(), "links-dir": t.TempDir(), "take-over": "false"}
+		"schema-registry-access": "everyone", "remote-url": "file://" + t.TempDir(), "links-dir": t.TempDir(), "take-over": "false",
+		"http-addr": fmt.Sprintf("127.0.0.1:%d", ports[4]), "http-access": "everyone", "kafka-env": "false"}
 	secured := []string{"certs-dir", "client-ca", "peer-names", "bootstrap-user-file", "metrics-token-file"} // need secrets, or close the cluster to this test
 	restoring := []string{"restore", "restore-from"}                                                         // features.finish uses these
 	out, err := exec.Command(older.server, "--help").CombinedOutput()
