@@ -188,6 +188,10 @@ console: ## a real browser uses the console (needs Chromium)
 http: ## other people's clients and the manual's commands use the HTTP gateway (needs Java, Maven, Python, Node, curl and jq)
 	CHRONIK_HTTP_CLIENTS=1 $(GO) test ./test/gateway -run 'TestOtherPeoplesClients|TestTheManuals' -count=1
 
+powercuts-real: ROUNDS = 12
+powercuts-real: ## ROUNDS of power cuts of real servers on ext4 and XFS, and a control that must lose records; ONLY=pattern runs some (needs Linux and root)
+	GO="$(GO)" sh test/powercut/run.sh $(if $(ONLY),-run '$(ONLY)') -powercut.rounds $(ROUNDS) -powercut.seed $(SEED)
+
 monitoring: ## alert rules and dashboard with a real Prometheus: each alert must fire for its fault
 	GO="$(GO)" sh test/monitoring/run.sh
 

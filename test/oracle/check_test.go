@@ -99,19 +99,19 @@ func TestSomethingReadThatGoesAwayIsFound(t *testing.T) {
 
 func TestOnlyWhatWasSentIsIdentified(t *testing.T) {
 	l, log := book()
-	good := value(orders, log[5])
+	good := l.value(orders, log[5])
 	if id, err := l.identify(orders, good); err != nil || id != log[5] {
 		t.Fatal(id, err)
 	}
 	for name, v := range map[string][]byte{
 		"cut":           good[:len(good)-1],
 		"changed":       append(slices.Clone(good[:len(good)-1]), 'x'),
-		"never sent":    value(orders, ID{Writer: 0, Seq: 99}),
-		"other topic":   value(TP{"other", 0}, log[5]),
+		"never sent":    l.value(orders, ID{Writer: 0, Seq: 99}),
+		"other topic":   l.value(TP{"other", 0}, log[5]),
 		"empty":         nil,
-		"negative":      value(orders, ID{Writer: 0, Seq: -1}),
+		"negative":      l.value(orders, ID{Writer: 0, Seq: -1}),
 		"not a record":  []byte("orders:0:x:1:"),
-		"other writer":  value(orders, ID{Writer: 9, Seq: 1}),
+		"other writer":  l.value(orders, ID{Writer: 9, Seq: 1}),
 		"one that wasn": []byte("hello"),
 	} {
 		if id, err := l.identify(orders, v); err == nil {

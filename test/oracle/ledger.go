@@ -46,6 +46,9 @@ const (
 // Ledger lists the records that were sent and acknowledged. Make it with NewLedger. It is safe for
 // concurrent use.
 type Ledger struct {
+	// Repeat makes all values so many times as long. Set it before the first writer starts.
+	Repeat int
+
 	mu      sync.Mutex
 	writers int32
 	ordered map[int32]bool // by writer: its records are in order even if their outcome is unknown
@@ -66,7 +69,7 @@ type account struct {
 
 // NewLedger returns an empty ledger.
 func NewLedger() *Ledger {
-	return &Ledger{parts: map[TP]*account{}, ordered: map[int32]bool{}, changed: make(chan struct{})}
+	return &Ledger{Repeat: 1, parts: map[TP]*account{}, ordered: map[int32]bool{}, changed: make(chan struct{})}
 }
 
 // enter adds a writer, and the partitions that it writes to.
@@ -210,7 +213,7 @@ func (l *Ledger) await(ctx context.Context, cond func() error) error {
 const maxPadding = 1200
 
 // value returns the value of a record: its ID, and padding that depends on it.
-func value(tp TP, id ID) []byte {
+func (l *Ledger) value(tp TP, id ID) []byte {
 	b := fmt.Appendf(nil, "%s:%d:%d:%d:", tp.Topic, tp.Partition, id.Writer, id.Seq)
 	h := fnv.New64a()
 	h.Write(b)
@@ -218,7 +221,7 @@ func value(tp TP, id ID) []byte {
 	for range rng.IntN(maxPadding) {
 		b = append(b, "abcdefghijklmnop"[rng.IntN(16)]) // text that can be compressed
 	}
-	return b
+	return bytes.Repeat(b, l.Repeat)
 }
 
 // identify returns the ID of a record by its value. It fails if no writer has sent this value to
@@ -231,7 +234,7 @@ func (l *Ledger) identify(tp TP, v []byte) (ID, error) {
 	w, err1 := strconv.ParseInt(f[2], 10, 32)
 	s, err2 := strconv.ParseInt(f[3], 10, 32)
 	id := ID{Writer: int32(w), Seq: int32(s)}
-	if err1 != nil || err2 != nil || !bytes.Equal(v, value(tp, id)) {
+	if err1 != nil || err2 != nil || !bytes.Equal(v, l.value(tp, id)) {
 		return ID{}, fmt.Errorf("a record with other bytes than were sent: %.60q", v)
 	}
 	l.mu.Lock()

@@ -92,7 +92,7 @@ func (p *Plain) send(tp TP, leader int32) bool {
 	for range max(1, p.load.Rate/20) {
 		id := p.ledger.sent(tp, p.id)
 		ids = append(ids, id)
-		values = append(values, value(tp, id))
+		values = append(values, p.ledger.value(tp, id))
 	}
 	offset, err := p.produce(tp, leader, batchOf(values))
 	for i, id := range ids {

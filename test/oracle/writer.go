@@ -68,7 +68,7 @@ func (w *Writer) run(ctx context.Context) {
 			for range min(w.load.perTick(n), maxOpen-w.ledger.open(tp, w.id)) {
 				id := w.ledger.sent(tp, w.id)
 				// Not ctx: a record that is cancelled would leave a gap in the sequence numbers.
-				w.client.Produce(context.Background(), &kgo.Record{Topic: tp.Topic, Partition: part, Value: value(tp, id)}, func(r *kgo.Record, err error) {
+				w.client.Produce(context.Background(), &kgo.Record{Topic: tp.Topic, Partition: part, Value: w.ledger.value(tp, id)}, func(r *kgo.Record, err error) {
 					w.ledger.ended(tp, id, r.Offset, err)
 				})
 			}
