@@ -83,8 +83,8 @@ func (m *drainModel) hasQuorum(g *modelGroup) bool {
 	return hasMajority(g.voters, m.works) && hasMajority(g.outgoing, m.works)
 }
 
-// stepGroup takes the next step of a partition's Raft group (docs/internals/raft.md, "Changes of
-// members").
+// stepGroup takes the next step of a partition's Raft group (docs/internals/raft.md, "Membership
+// changes").
 func (m *drainModel) stepGroup(p *metadata.Partition) {
 	g, target := m.groups[p.Group], p.Target()
 	if !m.hasQuorum(g) {

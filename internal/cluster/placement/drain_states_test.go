@@ -66,8 +66,8 @@ func (c *smallCluster) hasQuorum() bool {
 	return (c.voters &^ c.down &^ c.unfilled).len() > c.voters.len()/2
 }
 
-// endChange gives the Raft group its target, if it can (docs/internals/raft.md, "Changes of
-// members").
+// endChange gives the Raft group its target, if it can (docs/internals/raft.md, "Membership
+// changes").
 func (c *smallCluster) endChange() {
 	learners := c.target &^ (c.voters &^ c.unfilled)
 	if c.hasQuorum() && learners&(c.down|c.full) == 0 && (c.target&^c.down).len() > c.target.len()/2 {
