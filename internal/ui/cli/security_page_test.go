@@ -90,13 +90,13 @@ func TestCommandsThatCloseANode(t *testing.T) {
 	p := newPage(t, "security.md", func(s string) string { return s })
 	t.Setenv("CHRONIK_KAFKA_ADDR", "ssl://localhost:"+port)
 	t.Setenv("CHRONIK_BROKERS", "localhost:"+port)
-	p.must(p.next("## Close a node", "chronik cert ca"))
-	server := p.server(p.next("## Close a node", "chronik-server"))
+	p.must(p.next("## Secure a node", "chronik cert ca"))
+	server := p.server(p.next("## Secure a node", "chronik-server"))
 	server.line()
-	if got := p.must(p.next("## Close a node", "export")); got != "1\n2\n3\n4\n5\n6\n7\n8\n9\n10\n" {
+	if got := p.must(p.next("## Secure a node", "export")); got != "1\n2\n3\n4\n5\n6\n7\n8\n9\n10\n" {
 		t.Errorf("consumed %q", got)
 	}
-	if out, err := p.typed(p.next("## Close a node", "chronik topic list")); err == nil || !strings.Contains(err.Error(), "--certs-dir") {
+	if out, err := p.typed(p.next("## Secure a node", "chronik topic list")); err == nil || !strings.Contains(err.Error(), "--certs-dir") {
 		t.Errorf("a command without a certificate: %s, %v", out, err)
 	}
 	// The server takes renewed certificates, here of another authority, at SIGHUP.
@@ -142,7 +142,7 @@ func TestCommandsThatCloseACluster(t *testing.T) {
 	}
 	alone.code()
 
-	const heading = "## Close a cluster"
+	const heading = "## Secure a cluster"
 	p.must(p.next(heading, "chronik cert node"))
 	before := p.text
 	var servers []*process
