@@ -7,11 +7,11 @@ import (
 
 func TestTheChartAppliesAFile(t *testing.T) {
 	r := newRelease(t)
-	values := r.manual("Topics and permissions", 0)
+	values := r.manual("Topics, users and ACLs", 0)
 	r.file("values.yaml", values)
 	r.file("wider.yaml", strings.Replace(values, "partitions: 6", "partitions: 8", 1))
 	r.file("shorter.yaml", "topics:\n  - {name: orders, configs: {retention.ms: 60000}}\n")
-	r.must(r.manual("Passwords", 0) + "kubectl create secret generic orders-passwords --from-literal SHOP_PASSWORD=the-shops-password")
+	r.must(r.manual("SASL authentication", 0) + "kubectl create secret generic orders-passwords --from-literal SHOP_PASSWORD=the-shops-password")
 	r.must(install + "-f values.yaml --timeout 9m --set admin.secretName=orders-admin,listeners.default.protocol=sasl_plaintext")
 	r.ready()
 	r.must(inPod+"export --timeout 2m", "partitions: 6", "replicas: 3")

@@ -24,9 +24,9 @@ store client operator/client
 func TestPasswordsAndCertManagersSecretsForClientsOutside(t *testing.T) {
 	r := newRelease(t)
 	r.file("tls.yaml", r.manual("With cert-manager", 0))
-	r.file("passwords.yaml", r.manual("Passwords", 1))
-	r.file("outside.yaml", r.manual("Clients outside of Kubernetes", 0))
-	r.must(r.manual("Passwords", 0) + "echo 'a long password' >password; chronik cert ca" + issue)
+	r.file("passwords.yaml", r.manual("SASL authentication", 1))
+	r.file("outside.yaml", r.manual("External access", 0))
+	r.must(r.manual("SASL authentication", 0) + "echo 'a long password' >password; chronik cert ca" + issue)
 	r.must(`chronik cert ca --ca-dir public-ca; chronik cert node 1 kafka.$NS.test --ca-dir public-ca --out public
 		kubectl create secret tls public --cert public/node.crt --key public/node.key`)
 	r.must(install + "-f passwords.yaml -f outside.yaml --set tls.certManager.enabled=true,listeners.shared.certificateSecretName=public")
@@ -79,7 +79,7 @@ func TestValuesAreChecked(t *testing.T) {
 	const dryRun = install + "--dry-run=server "
 	r.must(dryRun+"--set replicaCount=5,tls.enabled=true,persistence.storageClass=fast,listeners.default.tls=true",
 		"\n  replicaCount", "\n  tls.enabled", "\n  persistence.storageClass", "\n  listeners.default.tls")
-	r.file("bucket.yaml", r.manual("A bucket, and further volumes", 0))
+	r.file("bucket.yaml", r.manual("Object storage and extra volumes", 0))
 	if out := r.must(dryRun + "-f bucket.yaml --set podLabels.a=b,settings.num-partitions=2"); strings.Contains(out, "WARNING") {
 		t.Errorf("known values are taken for unknown ones:\n%s", out)
 	}

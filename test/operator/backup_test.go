@@ -31,7 +31,7 @@ func (c *cluster) put(nodes ...*harness.Node) {
 	for _, n := range nodes {
 		c.wipe(n)
 	}
-	c.everywhere(section(c.t, "copies.md", "## Restore after the loss of everything")[0], nodes...)
+	c.everywhere(section(c.t, "copies.md", "## Restore the cluster")[0], nodes...)
 }
 
 func (c *cluster) run(nodes ...*harness.Node) {
@@ -52,7 +52,7 @@ func TestBackupIsRestored(t *testing.T) {
 	c := start(t)
 	c.fill()
 	want := c.read()
-	for _, block := range section(t, "copies.md", "## Copy the data directories") {
+	for _, block := range section(t, "copies.md", "## Back up the data directories") {
 		c.everywhere(block, c.Nodes...)
 	}
 	c.ready(c.Nodes...)
@@ -89,7 +89,7 @@ func TestAnInterruptedTarIsNotTakenForACopy(t *testing.T) {
 	c.must("chronik topic create orders -p 1 && head -c 400000 /dev/urandom | base64 | chronik produce orders")
 	c.Stop()
 	n := c.Nodes[0]
-	pack := section(t, "copies.md", "## Copy the data directories")[1]
+	pack := section(t, "copies.md", "## Back up the data directories")[1]
 	c.on(n, pack)
 	want := c.must("cksum node-1.tar.gz")
 	if out, err := c.shell("ulimit -c 0 -f 0\n"+pack, "/var/lib/chronik", n.Dir); err == nil {
@@ -101,7 +101,7 @@ func TestAnInterruptedTarIsNotTakenForACopy(t *testing.T) {
 
 	c.must("(cd DIR && tar -czS node.json topics wal/*.wal wal/DURABLE) | head -c -200000 >node-1.tar.gz", "DIR", n.Dir)
 	c.wipe(n)
-	unpack := section(t, "copies.md", "## Restore after the loss of everything")[0]
+	unpack := section(t, "copies.md", "## Restore the cluster")[0]
 	if out, err := c.shell("set +e\n"+unpack, "/var/lib/chronik", n.Dir); err == nil {
 		t.Errorf("a part of a copy passes:\n%s", out)
 	}
@@ -124,13 +124,13 @@ func TestCopiesSurviveAPowerCut(t *testing.T) {
 			"FILES", files, "/var/lib/chronik", n.Dir)
 	}
 	c.must("chronik topic create orders -p 1 -r 3 && seq 100 | chronik produce orders")
-	cut(section(t, "copies.md", "## Copy the records")[0], "orders.*")
+	cut(section(t, "copies.md", "## Export and import a topic")[0], "orders.*")
 	if out, err := c.shell("gzip -t orders.json.gz"); err != nil {
 		t.Errorf("the copy of the records: %s", out)
 	}
 
 	c.Stop()
-	pack := section(t, "copies.md", "## Copy the data directories")[1]
+	pack := section(t, "copies.md", "## Back up the data directories")[1]
 	c.on(n, pack)
 	cut(pack, "node-1.*")
 	if out, err := c.shell("gzip -t node-1.tar.gz"); err != nil {
@@ -139,7 +139,7 @@ func TestCopiesSurviveAPowerCut(t *testing.T) {
 	}
 
 	c.wipe(n)
-	cut(section(t, "copies.md", "## Restore after the loss of everything")[0], n.Dir)
+	cut(section(t, "copies.md", "## Restore the cluster")[0], n.Dir)
 	if out, err := c.shell("chronik log verify " + n.Dir); err != nil {
 		t.Errorf("the restored directory: %s", out)
 	}
@@ -158,13 +158,13 @@ func TestCopiesFailIfTheDiskRefusesThemLate(t *testing.T) {
 		}
 	}
 	c.must("chronik topic create orders -p 1 && seq 100 | chronik produce orders")
-	refused(section(t, "copies.md", "## Copy the records")[0])
+	refused(section(t, "copies.md", "## Export and import a topic")[0])
 	c.Stop()
-	pack := section(t, "copies.md", "## Copy the data directories")[1]
+	pack := section(t, "copies.md", "## Back up the data directories")[1]
 	refused(pack)
 	c.on(n, pack)
 	c.wipe(n)
-	refused(section(t, "copies.md", "## Restore after the loss of everything")[0])
+	refused(section(t, "copies.md", "## Restore the cluster")[0])
 }
 
 // inspect runs the commands that check and print a data directory.
@@ -190,7 +190,7 @@ func TestAnOldCopyOfOneNodeIsRefused(t *testing.T) {
 	c := start(t)
 	c.fill()
 	n := c.Nodes[2]
-	for _, block := range section(t, "copies.md", "## Copy the data directories") {
+	for _, block := range section(t, "copies.md", "## Back up the data directories") {
 		c.on(n, block)
 	}
 	c.ready(n)
@@ -218,7 +218,7 @@ func TestAnOldCopyOfOneNodeIsRefused(t *testing.T) {
 // retire takes a node whose disk is lost out of the cluster, as the manual says.
 func (c *cluster) retire(id string) {
 	c.t.Helper()
-	for _, command := range inline(c.t, "operations.md", "### With another id") {
+	for _, command := range inline(c.t, "operations.md", "### Replace a node under a new id") {
 		c.must(strings.ReplaceAll(command, "OLD", id))
 	}
 }
@@ -249,7 +249,7 @@ func TestCopiesOfDifferentMoments(t *testing.T) {
 	c.fill()
 	want := c.read()
 	for _, n := range c.Nodes {
-		for _, block := range section(t, "copies.md", "## Copy the data directories") {
+		for _, block := range section(t, "copies.md", "## Back up the data directories") {
 			if n.ID == 2 && strings.Contains(block, "systemctl start") {
 				c.must("chronik topic create later -r 1") // a majority needs node 3
 			}
@@ -267,7 +267,7 @@ func TestCopiesOfDifferentMoments(t *testing.T) {
 	c.Stop()
 	c.put(c.Nodes...)
 	for _, n := range c.Nodes {
-		c.on(n, section(t, "copies.md", "### Copies of different moments")[0])
+		c.on(n, section(t, "copies.md", "### Restore from inconsistent archives")[0])
 	}
 	first, others := c.startOrder()
 	c.run(first...)
@@ -281,7 +281,7 @@ func TestCopiesOfDifferentMoments(t *testing.T) {
 func TestAGroupSkipsNothingAfterCopiesOfDifferentMoments(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	const heading = "### Copies of different moments"
+	const heading = "### Restore from inconsistent archives"
 	c := start(t)
 	write := func(value string) {
 		c.must("for p in 0 1 2; do echo " + value + " | chronik produce orders -p $p; done")
@@ -289,7 +289,7 @@ func TestAGroupSkipsNothingAfterCopiesOfDifferentMoments(t *testing.T) {
 	c.must("chronik topic create orders -p 3 -r 1")
 	write("copied")
 	early := c.Nodes[0]
-	for _, block := range section(t, "copies.md", "## Copy the data directories") {
+	for _, block := range section(t, "copies.md", "## Back up the data directories") {
 		c.on(early, block)
 	}
 	c.ready(early)
@@ -343,7 +343,7 @@ func TestRecordsAreCopiedToAFile(t *testing.T) {
 	c := start(t)
 	c.must("chronik topic create orders -p 6 && seq 2000 | chronik produce orders")
 	read := func() string { return c.must("chronik consume orders -e -f '%p %o %T %v\\n' | sort") }
-	blocks := section(t, "copies.md", "## Copy the records")
+	blocks := section(t, "copies.md", "## Export and import a topic")
 	c.must(blocks[0])
 	// A later copy replaces the first, but only if it is whole.
 	c.must("echo later | chronik produce orders")
@@ -381,7 +381,7 @@ func TestRehearsal(t *testing.T) {
 		return cmd
 	}
 	ups := 0
-	for line := range strings.Lines(section(t, "copies.md", "### Rehearse it")[0]) {
+	for line := range strings.Lines(section(t, "copies.md", "### Test a restore")[0]) {
 		line, _, _ = strings.Cut(strings.TrimSpace(line), "  #")
 		line = strings.TrimRight(line, " &")
 		if !strings.Contains(line, "cluster up") {
@@ -428,7 +428,7 @@ func TestACopyFollowsSymbolicLinks(t *testing.T) {
 	n := c.Nodes[0]
 	c.must("mkdir disk && for d in topics wal; do mv DIR/$d disk && ln -s $PWD/disk/$d DIR; done", "DIR", n.Dir)
 	c.must("chronik log verify " + n.Dir)
-	c.on(n, section(t, "copies.md", "## Copy the data directories")[1])
+	c.on(n, section(t, "copies.md", "## Back up the data directories")[1])
 	c.must("rm -r disk")
 	c.put(n)
 }
@@ -438,9 +438,9 @@ func TestOnlyTheirOwnerReadsCopies(t *testing.T) {
 	t.Parallel()
 	c := start(t)
 	c.must("chronik topic create orders -p 1 && echo secret | chronik produce orders")
-	c.must("umask 022\n" + section(t, "copies.md", "## Copy the records")[0])
+	c.must("umask 022\n" + section(t, "copies.md", "## Export and import a topic")[0])
 	c.Stop()
-	c.must("umask 022\n"+section(t, "copies.md", "## Copy the data directories")[1], "/var/lib/chronik", c.Nodes[0].Dir)
+	c.must("umask 022\n"+section(t, "copies.md", "## Back up the data directories")[1], "/var/lib/chronik", c.Nodes[0].Dir)
 	if out := c.must("find node-1.tar.gz orders.json.gz -perm -004"); out != "" {
 		t.Errorf("every user can read:\n%s", out)
 	}
@@ -451,7 +451,7 @@ func TestTheRehearsalStopsAtAFailedStep(t *testing.T) {
 	t.Parallel()
 	for _, failing := range []string{"chronik", "tar", "rm"} {
 		script := "chronik() { echo; }; tar() { echo; }; rm() { echo; }\n" + failing + "() { echo failed; false; }\n"
-		out, _ := exec.Command("bash", "-c", script+section(t, "copies.md", "### Rehearse it")[0]).CombinedOutput()
+		out, _ := exec.Command("bash", "-c", script+section(t, "copies.md", "### Test a restore")[0]).CombinedOutput()
 		if strings.TrimLeft(string(out), "\n") != "failed\n" {
 			t.Errorf("it continues after %s has failed: %q", failing, out)
 		}
@@ -464,7 +464,7 @@ func TestABadDirectoryDoesNotReplaceTheLastCopy(t *testing.T) {
 	c := start(t)
 	c.must("chronik topic create orders -p 1 -r 3 && seq 100 | chronik produce orders")
 	c.Stop()
-	pack := section(t, "copies.md", "## Copy the data directories")[1]
+	pack := section(t, "copies.md", "## Back up the data directories")[1]
 	c.on(c.Nodes[0], pack)
 	want := c.must("cksum node-1.tar.gz")
 	for _, fault := range []string{"rm /var/lib/chronik/wal/*.wal", "rm -r /var/lib/chronik/*"} {

@@ -94,7 +94,7 @@ func TestAClusterComesBackFromItsBucket(t *testing.T) {
 	urls := buckets(t)
 	page := func(heading string) string { return section(t, "backup.md", heading)[0] }
 	c := startNodes(t, 3, "--remote-url", urls[1], "--kafka-config", "remote.upload.interval.ms=1000", "--kafka-config", "remote.log.manager.task.interval.ms=1000")
-	c.must(section(t, "tiered.md", "## A bucket in five minutes")[1], "cluster status", "cluster status || true")
+	c.must(section(t, "tiered.md", "## Enable tiered storage")[1], "cluster status", "cluster status || true")
 	c.fill()
 	c.must(`chronik acl mode trial; chronik acl allow ann read --topic orders; echo long-enough-secret | chronik user create ann --from -`)
 	want := c.read()
@@ -102,7 +102,7 @@ func TestAClusterComesBackFromItsBucket(t *testing.T) {
 	c.must(`while [ -n "$(find node-*/topics/{busy,transfers} -name '*.log' 2>&1)" ]; do sleep 0.2; done`)
 	c.read().compare(t, "from the bucket", want)
 
-	if out := c.must(local(t, page("## Make a backup"), urls)); !strings.Contains(out, "no damage found") {
+	if out := c.must(local(t, page("## Create a backup"), urls)); !strings.Contains(out, "no damage found") {
 		t.Error(out)
 	}
 	c.awaitStatus("the last backup, monday")
@@ -119,7 +119,7 @@ func TestAClusterComesBackFromItsBucket(t *testing.T) {
 		}
 	}
 
-	beside := restoreBy(t, 1, page("## Rehearse it"), urls)
+	beside := restoreBy(t, 1, page("## Test a restore"), urls)
 	beside.read().compare(t, "in the rehearsal", want)
 	beside.Stop()
 	c.Stop()
@@ -128,7 +128,7 @@ func TestAClusterComesBackFromItsBucket(t *testing.T) {
 	c = restoreBy(t, 3, page("## Restore a cluster"), urls)
 	c.read().compare(t, "restored", want)
 	c.must(`chronik user list | grep ann; chronik acl list | grep ann; echo new | chronik produce busy`)
-	c.must(page("## On a schedule"))
+	c.must(page("## Schedule backups"))
 	c.awaitStatus("the last backup, scheduled-")
 }
 

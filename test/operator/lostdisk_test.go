@@ -35,7 +35,7 @@ func TestADiskIsLost(t *testing.T) {
 	c.must("chronik topic create single -p 1 -r 1 && chronik cluster balance --pause")
 	retry("chronik reassign plan single --to 3 >plan.json && chronik reassign start --plan plan.json --wait")
 	loseDisk()
-	abandon := strings.TrimSpace(section(t, "operations.md", "### If the node waits")[0])
+	abandon := strings.TrimSpace(section(t, "operations.md", "### If the node does not rejoin")[0])
 	retry("[[ $(chronik cluster status) == *'waits with an empty disk'*single-0*'" + abandon + "'* ]]")
 	retry("[[ $(chronik cluster abandon-disk 3 2>&1) == *'nothing was changed'* ]]")
 	retry(abandon + " || [[ $(chronik cluster status) =~ $'\\n'3\\ +up ]]")
