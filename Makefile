@@ -28,14 +28,14 @@ build: ## static binaries in bin/
 release: ## all packages, for all systems, in dist/
 	cd deploy && $(GO) run ./release -o $(CURDIR)/dist
 
-docs: ## write the pages of docs/ that are made from code
+docs: ## regenerate the generated pages in docs/
 	CHRONIK_WRITE_DOCS=1 $(GO) test ./internal/config ./internal/node ./internal/kafka/broker ./internal/ui/cli -run TestDocs -count=1
 
 proto: ## regenerate protobuf code (needs protoc)
 	$(GO) install google.golang.org/protobuf/cmd/protoc-gen-go@$(PROTOC_GEN_GO_VERSION)
 	PATH="$$($(GO) env GOPATH)/bin:$$PATH" $(GO) generate ./internal/raft/transport/... ./internal/cluster/controller/...
 
-console-pictures: ## the pictures of the console in README and docs/ (needs Chromium)
+console-pictures: ## the console screenshots in README and docs/ (needs Chromium)
 	CHRONIK_PICTURES=$(CURDIR)/docs sh test/console/run.sh $(GO) test ./test/console -run TestPictures -count=1
 
 fmt-check: ## fails if gofmt would change a file
@@ -61,7 +61,7 @@ test: ## the quick tests
 long: ## the tests that take too long for a plain "go test", and more of those that repeat
 	tests=$$($(GO) run ./test/longtests) && CHRONIK_LONG=1 $(GO) test -vet=off -p 3 -timeout 30m $$tests
 
-answers: ## of the long tests, those of what clients see: Kafka's recorded answers, the promises, the manual's commands
+answers: ## the long tests of client-visible behavior: Kafka's recorded responses, the guarantees, the manual's commands
 	$(GO) test -vet=off -p 3 -count=1 ./test/conformance ./test/promises ./test/readme \
 	  -run '^(TestAnswersAreKafkas|TestEveryClientGetsWhatKafkaPromises|TestPrograms|TestTutorial|TestQueues)$$'
 
@@ -79,12 +79,12 @@ endif
 fuzz: ## every fuzz target for FUZZTIME, two at a time
 	GO="$(GO)" FUZZTIME=$(FUZZTIME) sh test/fuzz.sh
 
-mutants: ## planted bugs, each of which a test must catch; ONLY=id,id plants those, SAMPLE=1 a few, LIST=1 none but prints them
+mutants: ## mutation tests: a test must catch each mutant; ONLY=id,id runs those, SAMPLE=1 a few, LIST=1 only lists them
 	$(GO) run ./test/mutants/run $(if $(ONLY),-only $(ONLY)) $(if $(SAMPLE),-sample) $(if $(LIST),-list)
 
 upgrade: MINUTES = 0
 upgrade: RELEASES = 74af6e0f $(if $(BRIEF),,e2732a96 ca231d9d e197422 d31a3a6)
-upgrade: ## upgrade a cluster of each release under load, then further ones in every order for MINUTES; BRIEF=1 only the release before
+upgrade: ## upgrade a cluster of each release under load, then further ones in every order for MINUTES; BRIEF=1 only the previous release
 	for from in $(RELEASES); do CHRONIK_UPGRADE_FROM=$$from CHRONIK_UPGRADE_MINUTES=$(MINUTES) CHRONIK_UPGRADE_SEED=$(SEED) $(GO) test ./test/upgrade -count=1 -v -timeout 0 || exit 1; done
 
 cluster: ## real processes, leaders killed -9 CYCLES times under load
@@ -93,7 +93,7 @@ cluster: ## real processes, leaders killed -9 CYCLES times under load
 coordinators: ## coordinators of a consumer group killed -9 20 times while it consumes RECORDS
 	CHRONIK_GROUP_RECORDS=$(RECORDS) $(GO) test ./test/cluster -run TestGroupMissesNothing -count=1 -v -timeout 60m
 
-chaos: ## real processes, links, clients and disks broken for MINUTES; SEED repeats a schedule
+chaos: ## inject process, network and disk faults into real servers for MINUTES; SEED repeats a schedule
 	CHRONIK_CHAOS_MINUTES=$(MINUTES) CHRONIK_CHAOS_SEED=$(SEED) $(GO) test ./test/chaos -count=1 -v -timeout 0
 
 idle: ## three real servers with 1,000 idle partitions for MINUTES: no elections, and their cost
@@ -101,13 +101,13 @@ idle: ## three real servers with 1,000 idle partitions for MINUTES: no elections
 
 ##@ Simulated clusters and disks
 
-sim: ## clusters in one thread, SEEDS of them from FROM on
+sim: ## deterministic simulation of SEEDS clusters, starting at seed FROM
 	$(GO) run ./cmd/chronik sim --from $(FROM) --seeds $(SEEDS) --require-all-faults
 
 soak: ## the same for MINUTES, each time from other seeds
 	$(GO) run ./cmd/chronik sim --from $$(date +%s)000 --seeds 1000000000 --minutes $(MINUTES) --require-all-faults
 
-walks: ## clusters whose operator moves, removes and cancels at random, with and without checked clients, WALKS of them from FROM on
+walks: ## clusters with random reassignments, node removals and cancellations, with and without checked clients, WALKS of them from FROM on
 	CHRONIK_WALKS=$(FROM):$(WALKS) $(GO) test ./internal/sim -run 'TestRandomMoves|TestRandomNodes|TestRandomOldDisks|TestRandomClients|TestRandomPowerCuts' -count=1 -timeout 0
 
 powercuts: ## the power of whole clusters fails CUTS times, from seed FROM on: nothing acknowledged may be lost
@@ -117,13 +117,13 @@ everycut: SEEDS = 4
 everycut: ## the power fails before every operation of the file system, SEEDS times from seed FROM on; 100 times as many runs with kills and errors
 	$(GO) test ./internal/partition -run 'TestThePowerMayFailAtEveryOperation|TestAProcessMayBeKilledAtAnyOperation|TestAnyOperationMayFail' -partition.cutseeds $(SEEDS) -partition.cutfrom $(FROM) -count=1 -v -timeout 0
 
-everyfault: ## all cases of damage and power cuts in tiny logs, on one replica and on three; go test runs a sample
+everyfault: ## all cases of corruption and power cuts in tiny logs, on one replica and on three; go test runs a sample
 	CHRONIK_EVERY_FAULT=1 $(GO) test ./internal/partition -run TestEveryFault -count=1 -v -timeout 0
 	CHRONIK_EVERY_FAULT=1 $(GO) test ./internal/storage/segment -count=1 -timeout 0
 
 compaction: MINUTES = 60
 compaction: FROM =
-compaction: ## random compaction, damage and repair of replicas for MINUTES, with new seeds or those from FROM on
+compaction: ## random compaction, corruption and repair of replicas for MINUTES, with new seeds or those from FROM on
 	CHRONIK_COMPACTION_FROM=$(FROM) CHRONIK_COMPACTION_MINUTES=$(MINUTES) $(GO) test ./internal/partition -run 'TestRandomCompactionDamageAndRepair|TestRandomChangesBetweenChunks|TestRandomLossesOfDirectories|TestRandomLossesOfOpenFiles' -count=1 -timeout 0
 
 sim-otherprocessor: ## the same seeds on amd64 and arm64 (QEMU): the same traces
@@ -143,27 +143,27 @@ clients-prepare: ## install the programs that it needs
 manual: ## the examples of docs/clients.md that need Java, Maven, Python, Node or Compose
 	CHRONIK_MANUAL=1 $(GO) test ./test/readme -run TestInstalled -count=1 -v -timeout 30m
 
-conformance: ## Kafka's answers recorded anew, ours compared with them (needs Java and Maven)
+conformance: ## record Kafka's responses again and compare Chronik's with them (needs Java and Maven)
 	bash test/conformance/run.sh
 
-sequences: ## random sequences of clients on Kafka and on Chronik, COUNT of each kind from the seed FIRST (needs Java and Maven)
+sequences: ## random request sequences on Kafka and on Chronik, COUNT of each kind from the seed FIRST (needs Java and Maven)
 	bash test/conformance/sequences.sh
 
-promises-kafka: ## the promises to clients, checked on Apache Kafka (needs Java and Maven)
+promises-kafka: ## the client guarantees, checked on Apache Kafka (needs Java and Maven)
 	bash test/kafka/kafka.sh with bash -c 'CHRONIK_PROMISES_BROKERS=$$KAFKA_BROKERS $(GO) test ./test/promises -run TestEveryClient -count=1 -v'
 
 dump-segments: ## Kafka's own DumpLogSegments reads our segments (needs Java and Maven)
 	bash test/dumplogsegments/run.sh
 
 KAFKAS ?= 4.4.0 3.9.1
-links: ## move from each of the Apache KAFKAS by a link, with TLS, logins, kills and Kafka Streams (needs Java and Maven)
+links: ## migrate from each Apache Kafka version in KAFKAS over a link, with TLS, authentication, kills and Kafka Streams (needs Java and Maven)
 	for v in $(KAFKAS); do KAFKA_VERSION=$$v CHRONIK_LINKS=1 $(GO) test -vet=off ./test/operator -run FromApacheKafka -count=1 -v -timeout 20m || exit 1; done
 
-survive: ## an application with all features goes through a restore, a failover and return, and a recovery (needs Java and Maven)
+survive: ## an application with all features goes through a restore, a failover and failback, and a recovery (needs Java and Maven)
 	CHRONIK_SURVIVE=1 $(GO) test -vet=off ./test/survive -count=1 -v -timeout 30m
 
 AVRO_JARS ?= $(HOME)/.cache/chronik-avro
-avro-java: ## Avro's Java library prints and judges 10,000 random pairs of schemas as we do, from SEED (needs Java and Maven)
+avro-java: ## compare formatting and compatibility checks with Avro's Java library on 10,000 random schema pairs, from SEED (needs Java and Maven)
 	mvn -q -B -f test/avro/pom.xml dependency:copy-dependencies -DoutputDirectory=$(AVRO_JARS)
 	$(GO) run ./test/avro -jars $(AVRO_JARS) -seed $(SEED)
 
@@ -176,7 +176,7 @@ tiered: ## tiered storage and backups with a real S3 server
 FAKE_GCS_VERSION = v1.56.1
 AZURITE_VERSION = 3.33.0
 EMULATORS ?= $(HOME)/.cache/chronik-emulators
-emulators: ## the same with emulators of Google's and Azure's stores (needs Node)
+emulators: ## the same with emulators of Google's and Azure's object storage (needs Node)
 	GOBIN="$(EMULATORS)" $(GO) install github.com/fsouza/fake-gcs-server@$(FAKE_GCS_VERSION)
 	npm install --silent --no-audit --ignore-scripts --prefix "$(EMULATORS)" azurite@$(AZURITE_VERSION)
 	CHRONIK_AZURITE="$(EMULATORS)/node_modules/.bin/azurite-blob" $(BUCKET_TESTS)
@@ -185,7 +185,7 @@ emulators: ## the same with emulators of Google's and Azure's stores (needs Node
 console: ## a real browser uses the console (needs Chromium)
 	CHRONIK_CONSOLE=1 sh test/console/run.sh $(GO) test ./test/console -count=1 -v
 
-http: ## other people's clients and the manual's commands use the HTTP gateway (needs Java, Maven, Python, Node, curl and jq)
+http: ## third-party clients and the manual's commands use the HTTP gateway (needs Java, Maven, Python, Node, curl and jq)
 	CHRONIK_HTTP_CLIENTS=1 $(GO) test ./test/gateway -run 'TestOtherPeoplesClients|TestTheManuals' -count=1
 
 powercuts-real: ROUNDS = 12
@@ -198,7 +198,7 @@ monitoring: ## alert rules and dashboard with a real Prometheus: each alert must
 kubernetes: ## the Helm chart on a real control plane; ONLY=pattern runs some tests (needs Linux, root, and micromamba or conda)
 	GO="$(GO)" bash test/kubernetes/run.sh $(if $(ONLY),-test.run '$(ONLY)')
 
-release-check: release release-check-prepare ## try the packages in dist/: install it, start it, upgrade it
+release-check: release release-check-prepare ## install, start and upgrade the packages in dist/
 	bash test/release/run.sh
 
 release-check-prepare: ## install the programs that it needs
@@ -206,7 +206,7 @@ release-check-prepare: ## install the programs that it needs
 
 ##@ Benchmarks
 
-bench: ## beside Apache Kafka (needs Java 17 and Maven) and NATS: a table in Markdown; ROWS=name,name ROUNDS= DURATION= WARMUP= DIR= in MINUTES at most, or BENCH="flags workload"
+bench: ## compare with Apache Kafka (needs Java 17 and Maven) and NATS: a table in Markdown; ROWS=name,name ROUNDS= DURATION= WARMUP= DIR= in MINUTES at most, or BENCH="flags workload"
 	$(GO) run ./bench $(if $(DIR),-dir $(DIR)) $(if $(DURATION),-duration $(DURATION)) $(if $(BENCH),$(BENCH),$(if $(ROWS),-rows $(ROWS)) $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(WARMUP),-warm-up $(WARMUP)) -limit $(MINUTES)m compare)
 
 bench-endurance: RATE = 4000
@@ -215,26 +215,26 @@ bench-endurance: ## 50 producers over TLS at RATE records a second for MINUTES, 
 	  -rate $(RATE) -duration $(MINUTES)m $(if $(DIR),-dir $(DIR)) endure
 
 TLS_ROWS = produce,consume,latency,logins
-bench-tls: ## the same over TLS, and 1,000 new connections that log in by SCRAM; ROWS= ROUNDS= DIR= MINUTES=
+bench-tls: ## the same over TLS, and 1,000 new connections that authenticate with SCRAM; ROWS= ROUNDS= DIR= MINUTES=
 	$(GO) run ./bench -tls -connections 1000 -rows $(if $(ROWS),$(ROWS),$(TLS_ROWS)) $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(DIR),-dir $(DIR)) -limit $(MINUTES)m compare
 
-bench-growth: ## how figures grow with partitions, data and groups, beside Apache Kafka, with a plot: docs/growth.svg
+bench-growth: ## how performance scales with partitions, data and groups, compared with Apache Kafka, with a plot: docs/growth.svg
 	$(GO) run ./bench -limit $(MINUTES)m -plot docs/growth.svg growth
 
-bench-groups: ## rebalances, commits, fail-over of groups beside Apache Kafka's, ROUNDS times (needs Java and Maven)
+bench-groups: ## rebalances, commits, coordinator failover, compared with Apache Kafka, ROUNDS times (needs Java and Maven)
 	bash bench/peer.sh $(ROUNDS)
 
 FAULTS = $(GO) run ./bench/faults $(if $(ROWS),-rows $(ROWS)) $(if $(SYSTEMS),-systems $(SYSTEMS)) $(if $(DURATION),-duration $(DURATION)) $(if $(BIN),-bin $(BIN)) $(if $(LOGS),-logs $(LOGS))
-bench-faults: ## one node of three is sick, beside Apache Kafka (needs Linux and root); ROWS=name,name SYSTEMS=chronik,kafka DURATION= BIN= LOGS=
+bench-faults: ## one node of three is degraded, compared with Apache Kafka (needs Linux and root); ROWS=name,name SYSTEMS=chronik,kafka DURATION= BIN= LOGS=
 	$(FAULTS) sick
 
 bench-vanished: ## how long three clients wait for a machine that has vanished, with the same needs and options
 	$(FAULTS) vanished
 
-bench-zones: ## distant nodes, slow syncs, narrow networks and a distant link, with the same needs and options
+bench-zones: ## distant nodes, slow fsyncs, low bandwidth and a distant link, with the same needs and options
 	$(FAULTS) zones
 
-bench-http: ## measure writes over HTTP beside Kafka's protocol, and idle streams, in under a minute
+bench-http: ## compare produce over HTTP with the Kafka protocol, and measure idle streams, in under a minute
 	CHRONIK_HTTP_SPEED=1 $(GO) test ./test/gateway -run TestSpeed -count=1 -v
 
 console-budget: ## measure the pages of the console with TOPICS topics and a partition of 1 GB

@@ -1,5 +1,5 @@
-// Package chronik runs a Chronik broker inside a Go program or test. Chronik is a streaming server
-// that Kafka clients use unchanged.
+// Package chronik embeds a Chronik broker in a Go program or test. Chronik is a Kafka-compatible
+// streaming server that works with unmodified Kafka clients.
 //
 //	srv, err := chronik.Start(ctx, chronik.Config{DataDir: dir})
 //	if err != nil { … }
@@ -19,18 +19,16 @@ import (
 	"github.com/chronik-go/chronik/internal/node"
 )
 
-// Config is the configuration of a broker. Its zero value is a single broker on a free port of
-// 127.0.0.1, whose data Stop removes.
+// Config configures a broker. The zero value starts a single broker on a free port of 127.0.0.1, with
+// temporary data that Stop removes.
 type Config struct {
-	// DataDir is the directory that holds the data. If empty, it is a temporary directory, which
-	// Stop removes, and to which nothing is fsynced: the data would not be found again after a
-	// power cut.
+	// DataDir is the data directory. If empty, the broker uses a temporary directory, which Stop
+	// removes, and skips fsync, because that data would not be reused after a power failure.
 	DataDir string
 	// KafkaAddr is the host:port to listen on for Kafka clients, or ssl://host:port for TLS. If
 	// empty, it is a free port of 127.0.0.1, with TLS if Settings has "certs-dir".
 	KafkaAddr string
-	// AdvertisedKafkaAddr is the host:port that clients are told to connect to. If empty, it is
-	// KafkaAddr.
+	// AdvertisedKafkaAddr is the host:port advertised to clients. It defaults to KafkaAddr.
 	AdvertisedKafkaAddr string
 	// AdminAddr is the host:port that serves metrics, health and readiness over HTTP. If empty,
 	// they are not served.
@@ -50,8 +48,7 @@ type Config struct {
 	// without dashes, for example "certs-dir" or "memory-limit". The page docs/settings.md lists
 	// them.
 	Settings map[string]string
-	// NoAutoCreateTopics turns off the creation of topics that clients ask for and that do not
-	// exist.
+	// NoAutoCreateTopics disables automatic topic creation.
 	NoAutoCreateTopics bool
 	// Logger receives the broker's log. If nil, warnings and errors go to slog.Default(), and
 	// nothing else is logged.
@@ -69,10 +66,10 @@ type Server struct {
 // stopBound is how long Stop may take when its context has no deadline.
 const stopBound = 10 * time.Second
 
-// Start starts a broker and returns once it serves clients. A node of a cluster serves them once
-// the cluster has formed. If ctx ends first, or the broker can't start, Start stops the parts that
-// it has started, and the error names the broker's last wait, or the field to change in c. ctx does
-// not affect the broker after Start has returned.
+// Start starts a broker and returns once it is ready for clients. A cluster node is ready once the
+// cluster has formed. If ctx ends first or startup fails, Start cleans up and returns an error that
+// says what the broker was waiting for, or which field of c to change. ctx has no effect after Start
+// returns.
 func Start(ctx context.Context, c Config) (*Server, error) {
 	s := &Server{cfg: c}
 	if err := s.start(ctx, c); err != nil {
@@ -125,16 +122,16 @@ func (s *Server) Addr() string { return s.addr }
 // AdminAddr returns the host:port of the admin listener, or "" if there is none.
 func (s *Server) AdminAddr() string { return s.node.AdminAddr() }
 
-// Failed returns a channel that is closed if the broker can't go on, for example because its disk
-// has failed. Err returns the reason. The broker must still be stopped then.
+// Failed returns a channel that is closed when the broker hits a fatal error, such as a disk failure.
+// Err returns the error. The caller must still call Stop.
 func (s *Server) Failed() <-chan struct{} { return s.node.Failed() }
 
 // Err returns the reason why the broker has failed, or nil.
 func (s *Server) Err() error { return s.cfg.explain(s.node.Err()) }
 
-// Stop stops the broker: it hands over its leaderships, finishes requests and writes its data to
-// the disk. This takes until ctx ends at most, or ten seconds if ctx has no deadline. Acknowledged
-// records are on disk in any case. Stop may be called again.
+// Stop shuts the broker down gracefully: it transfers leadership, completes in-flight requests and
+// flushes its data to disk. It waits until ctx ends at most, or ten seconds if ctx has no deadline.
+// Acknowledged records are on disk in any case. It is safe to call Stop more than once.
 func (s *Server) Stop(ctx context.Context) error {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc

@@ -93,7 +93,9 @@ func TestKafkaConfigs(t *testing.T) {
 	if err != nil || len(topics["three"].Partitions) != 3 {
 		t.Errorf("%+v, %v", topics, err)
 	}
-	if _, err := chronik.Start(t.Context(), chronik.Config{Kafka: map[string]string{"num.partitions": "none"}}); err == nil || !strings.Contains(err.Error(), `Config.Kafka["num.partitions"]`) {
+	if _, err := chronik.Start(t.Context(),
+		chronik.Config{Kafka: map[string]string{"num.partitions": "none"}}); err == nil || !strings.Contains(err.Error(),
+		`Config.Kafka["num.partitions"]`) {
 		t.Error(err)
 	}
 }
@@ -214,7 +216,8 @@ func TestStartNamesThePeersThatAreAway(t *testing.T) {
 // What the server has flags for and Config no field, Settings sets.
 func TestSettings(t *testing.T) {
 	certs := filepath.Join(t.TempDir(), "certs")
-	if _, err := chronik.Start(t.Context(), chronik.Config{Settings: map[string]string{"certs-dir": certs}}); err == nil || !strings.Contains(err.Error(), certs) {
+	if _, err := chronik.Start(t.Context(),
+		chronik.Config{Settings: map[string]string{"certs-dir": certs}}); err == nil || !strings.Contains(err.Error(), certs) {
 		t.Errorf("a broker without the certificates that it was told of: %v", err)
 	}
 	var log bytes.Buffer

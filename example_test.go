@@ -70,7 +70,8 @@ func ExampleConfig() {
 
 // A configuration that can't work is refused with an error that names what to change.
 func ExampleStart() {
-	_, err := chronik.Start(context.Background(), chronik.Config{Peers: "1@10.0.0.1:5001,2@10.0.0.2:5001", RaftAddr: "10.0.0.1:5001", KafkaAddr: "10.0.0.1:9092"})
+	_, err := chronik.Start(context.Background(), chronik.Config{Peers: "1@10.0.0.1:5001,2@10.0.0.2:5001",
+		RaftAddr: "10.0.0.1:5001", KafkaAddr: "10.0.0.1:9092"})
 	fmt.Println(err)
 	// Output: chronik: configuration: Config.NodeID: missing: a node with Config.Peers needs an id of its own, for example Config.NodeID 1
 }

@@ -27,8 +27,8 @@ func field(flag string) string {
 	return fmt.Sprintf("Config.Settings[%q]", flag)
 }
 
-// node returns the configuration in the form that a node takes, and notes about it for the log. The
-// notes and the error speak of flags.
+// node converts c to a node configuration, and returns notes for the log. The notes and the error
+// refer to server flags.
 func (c Config) node() (cfg *config.Node, notes []string, err error) {
 	cfg = config.Default()
 	var misplaced []error
@@ -62,8 +62,7 @@ func (c Config) node() (cfg *config.Node, notes []string, err error) {
 	return cfg, notes, errors.Join(append(misplaced, cfg.Validate())...)
 }
 
-// explain returns the error of a broker that was started with this configuration, in the words of
-// Config.
+// explain rewrites a broker's error so that it refers to fields of Config instead of flags.
 func (c Config) explain(err error) error {
 	return config.Renamed(err, func(flag string) string {
 		if _, set := c.Settings[flag]; set || config.IsFlag(flag) {

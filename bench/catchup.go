@@ -87,7 +87,8 @@ func (b *bench) catchup(ctx context.Context) error {
 	if err := <-caughtUp; err != nil {
 		return err
 	}
-	b.report(fmt.Sprintf("catchup (a follower was away for %d MB, %d/s, %s): caught up after %v; meanwhile %v; before: %v; servers: %.2f cores", b.preload, b.rate, b.params(),
+	b.report(fmt.Sprintf("catchup (a follower was away for %d MB, %d/s, %s): caught up after %v; meanwhile %v; "+
+		"before: %v; servers: %.2f cores", b.preload, b.rate, b.params(),
 		took.Round(100*time.Millisecond), during, before, cpu.Seconds()/elapsed.Seconds()),
 		p99(during), figure{name: "before", value: before.at(.99), unit: "ms", less: true},
 		figure{name: "caught up in", value: took.Seconds(), unit: "s", less: true}, cores(cpu, elapsed))

@@ -229,7 +229,10 @@ func (b *bench) paced(ctx context.Context, cl *kgo.Client, topic string, d time.
 }
 
 // pacedUntil is paced, until over returns true for the time that has passed.
-func (b *bench) pacedUntil(ctx context.Context, cl *kgo.Client, topic string, over func(passed time.Duration) bool, value func() []byte, done func(sent time.Time, err error)) error {
+func (b *bench) pacedUntil(
+	ctx context.Context, cl *kgo.Client, topic string, over func(passed time.Duration) bool, value func() []byte,
+	done func(sent time.Time, err error),
+) error {
 	interval := time.Second / time.Duration(b.rate)
 	start := time.Now()
 	for i := 0; ; i++ {

@@ -191,6 +191,7 @@ func (f *fleet) describe(m measured) {
 		rate = fmt.Sprintf("%d/s", f.rate)
 		figures = []figure{p50(m.latency), p99(m.latency), busy.asMain(), m.diskWrites()}
 	}
-	f.report(fmt.Sprintf("fleet (%s, %d producers, %d groups, %s): %.1f MB/s, to the consumers %v; servers: %.2f written for each byte, %.1f cpu-ms/MB, %.2f cores; whole machine: %.0f disk writes/s",
+	f.report(fmt.Sprintf("fleet (%s, %d producers, %d groups, %s): %.1f MB/s, to the consumers %v; servers: "+
+		"%.2f written for each byte, %.1f cpu-ms/MB, %.2f cores; whole machine: %.0f disk writes/s",
 		rate, f.producers, f.groups, f.params(), speed.value, m.latency, each.value, cpuPerMB(m.cpu, bytes).value, busy.value, m.diskWrites().value), figures...)
 }

@@ -233,8 +233,10 @@ func (b *bench) members(ctx context.Context) error {
 	if err := c.failed.Load(); err != nil {
 		return *err
 	}
-	fmt.Printf("members (%d groups of %d, coordinator %d at %s, heartbeats every %v over %d connections): formed in %v; %.3f cores, %.3f of them idle before; %.1f KB of RSS a member with its connection\n",
-		b.groups, b.perGroup, id, addr, b.heartbeat, n, formed.Round(time.Millisecond), cpu.Seconds()/elapsed.Seconds(), idleCores, float64(now.RSS-before.RSS)/1e3/float64(n))
+	fmt.Printf("members (%d groups of %d, coordinator %d at %s, heartbeats every %v over %d connections): "+
+		"formed in %v; %.3f cores, %.3f of them idle before; %.1f KB of RSS a member with its connection\n",
+		b.groups, b.perGroup, id, addr, b.heartbeat, n, formed.Round(time.Millisecond), cpu.Seconds()/elapsed.Seconds(),
+		idleCores, float64(now.RSS-before.RSS)/1e3/float64(n))
 	return nil
 }
 
@@ -306,7 +308,9 @@ func (b *bench) commits(ctx context.Context) error {
 	}
 	each := cpu.Seconds() * 1e3 / float64(done.Load())
 	b.report(fmt.Sprintf("commits (%d groups, one commit of one partition under way each): %.0f commits/s, %v, %.2f server cpu-ms each",
-		b.committers, float64(done.Load())/elapsed.Seconds(), &lat, each), p99(&lat).named("p99 of a commit"), figure{name: "CPU of a commit", value: each, unit: "ms", less: true})
+		b.committers, float64(done.Load())/elapsed.Seconds(), &lat, each), p99(&lat).named("p99 of a commit"), figure{
+		name: "CPU of a commit", value: each, unit: "ms", less: true,
+	})
 	return nil
 }
 
@@ -392,6 +396,7 @@ func (b *bench) coordinatorFailover(ctx context.Context) error {
 	if err := c.commit(ctx); err != nil {
 		return err
 	}
-	fmt.Printf("coordinator (kill -9 while a group commits): the next commit is taken after %v, by broker %d in place of %d\n", time.Since(killed).Round(time.Millisecond), c.node, victim)
+	fmt.Printf("coordinator (kill -9 while a group commits): the next commit is taken after %v, by broker %d in place of %d\n",
+		time.Since(killed).Round(time.Millisecond), c.node, victim)
 	return restart(ctx)
 }

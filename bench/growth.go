@@ -26,7 +26,8 @@ var dimensions = []dimension{
 }
 
 func (d dimension) row(size int) row {
-	r := line(fmt.Sprintf("%s %d", d.name, size), number(float64(size))+d.unit+" "+strings.TrimSuffix(d.name, " that commit offsets"), fmt.Sprintf(d.arguments, size))
+	r := line(fmt.Sprintf("%s %d", d.name, size),
+		number(float64(size))+d.unit+" "+strings.TrimSuffix(d.name, " that commit offsets"), fmt.Sprintf(d.arguments, size))
 	if r = r.onlyOnce().onFresh(); size > d.kafka {
 		r = r.onlyOurs()
 	}

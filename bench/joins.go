@@ -62,7 +62,8 @@ func (b *bench) joins(ctx context.Context) error {
 	if err := errors.Join(err, <-settled); err != nil {
 		return err
 	}
-	b.report(fmt.Sprintf("joins (a server joins a cluster with %d MB, %d/s, %s): holds its share after %v; meanwhile %v; before: %v", b.preload, b.rate, b.params(),
+	b.report(fmt.Sprintf("joins (a server joins a cluster with %d MB, %d/s, %s): holds its share after %v; meanwhile %v; before: %v",
+		b.preload, b.rate, b.params(),
 		took.Round(100*time.Millisecond), during, before),
 		p99(during), figure{name: "before", value: before.at(.99), unit: "ms", less: true}, figure{name: "settled in", value: took.Seconds(), unit: "s", less: true})
 	return nil

@@ -72,7 +72,10 @@ func (l *linked) order(ctx context.Context, verb, topic string) error {
 	if verb == "create" {
 		l.created = append(l.created, topic)
 	}
-	_, err := l.admin.ExecuteLinkCommand(ctx, adminapi.LinkCommand{Verb: verb, Name: "bench", Execute: true, All: true, Settings: metadata.LinkSettings{Topics: topic, Groups: ".*"}})
+	_, err := l.admin.ExecuteLinkCommand(ctx, adminapi.LinkCommand{
+		Verb: verb, Name: "bench", Execute: true, All: true,
+		Settings: metadata.LinkSettings{Topics: topic, Groups: ".*"},
+	})
 	return err
 }
 
@@ -127,7 +130,8 @@ sync.topic.acls.enabled = false
 
 func (l *linked) mirrorMaker(ctx context.Context) (*harness.Node, error) {
 	jars, err := harness.Jars(ctx, "mirror-maker", "4.3.1")
-	file, text := filepath.Join(l.dir, "mirror-maker"), fmt.Appendf(nil, mirrorMakerSettings, l.source.brokers[0], strings.Join(l.brokers, ","), l.replication, l.codec)
+	file, text := filepath.Join(l.dir, "mirror-maker"),
+		fmt.Appendf(nil, mirrorMakerSettings, l.source.brokers[0], strings.Join(l.brokers, ","), l.replication, l.codec)
 	if err = cmp.Or(err, os.WriteFile(file, text, 0o600)); err != nil {
 		return nil, err
 	}
@@ -175,7 +179,9 @@ func (l *linked) backlog(ctx context.Context) error {
 		for i := range turns {
 			t := &turns[i]
 			syscall.Sync()
-			cpu, elapsed, _, err := (&bench{pids: append(l.processes(), maker.PID())}).usage(func() error { return cmp.Or(t.begin(), l.awaitRecords(ctx, t.topic, records)) })
+			cpu, elapsed, _, err := (&bench{pids: append(l.processes(), maker.PID())}).usage(func() error {
+				return cmp.Or(t.begin(), l.awaitRecords(ctx, t.topic, records))
+			})
 			if err != nil {
 				return fmt.Errorf("%w\n%s", err, maker.Tail())
 			} else if round >= 0 {
@@ -227,7 +233,8 @@ func (l *linked) lag(ctx context.Context) error {
 		}
 	})
 	if err = cmp.Or(err, poll(ctx, "the last records", func() bool { return unread.Load() == 0 })); err == nil {
-		l.report(fmt.Sprintf("from the source's producer to the mirror's consumer, %d rec/s: %v; to the source's acknowledgement: %v", l.rate, &delays, &acks), p50(&delays), p99(&delays))
+		l.report(fmt.Sprintf("from the source's producer to the mirror's consumer, %d rec/s: %v; to the source's acknowledgement: %v",
+			l.rate, &delays, &acks), p50(&delays), p99(&delays))
 	}
 	return err
 }

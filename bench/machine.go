@@ -89,7 +89,8 @@ func needSpace(dir string, need int64) error {
 		return err
 	}
 	if int64(free) < need {
-		return fmt.Errorf("%s has %.0f GB free, and these rows need %.0f GB: choose fewer with -rows, a shorter -duration, or another disk with -dir", dir, float64(free)/1e9, float64(need)/1e9)
+		return fmt.Errorf("%s has %.0f GB free, and these rows need %.0f GB: choose fewer with -rows, "+
+			"a shorter -duration, or another disk with -dir", dir, float64(free)/1e9, float64(need)/1e9)
 	}
 	return nil
 }

@@ -124,7 +124,8 @@ func main() {
 	flag.BoolVar(&p.oneAddress, "one-address", false, "clients reach the nodes through a TCP load balancer, at one address")
 	flag.BoolVar(&p.caching, "write-caching", false, "create topics with write.caching=true; compare measures both modes anyway")
 	flag.BoolVar(&p.defaults, "defaults", false, "compare measures only Chronik and Kafka, each with its default durability")
-	flag.DurationVar(&p.warmUp, "warm-up", 3*time.Minute, "how long compare has Kafka work before it measures, and then up to three times as long until its latency is steady; the other systems get a sixth of it")
+	flag.DurationVar(&p.warmUp, "warm-up", 3*time.Minute, "how long compare has Kafka work before it measures, "+
+		"and then up to three times as long until its latency is steady; the other systems get a sixth of it")
 	flag.DurationVar(&p.limit, "limit", 30*time.Minute, "how long compare may take; a row that would take longer is skipped")
 	o.register(flag.CommandLine)
 	parseFlags()
@@ -160,7 +161,8 @@ func usage() {
 	}
 	fmt.Fprintf(os.Stderr, "  %-13s measures how fast the disk of -dir writes and syncs\n", "disk")
 	fmt.Fprintf(os.Stderr, "  %-13s measures how figures grow with partitions, data and groups, and writes a plot to -plot\n", "growth")
-	fmt.Fprintf(os.Stderr, "  %-13s measures rows on Chronik, Apache Kafka and NATS JetStream in turns, and prints a table\nrows, each of which is a workload too:\n", "compare")
+	fmt.Fprintf(os.Stderr, "  %-13s measures rows on Chronik, Apache Kafka and NATS JetStream in turns, "+
+		"and prints a table\nrows, each of which is a workload too:\n", "compare")
 	for _, r := range rows {
 		fmt.Fprintf(os.Stderr, "  %-13s %s: %s\n", r.name, r.title, strings.Join(r.arguments, " "))
 	}

@@ -46,10 +46,13 @@ func (b *bench) restart(ctx context.Context) error {
 		return err
 	}
 	b.created = nil // the cluster ends with the workload, which is faster than deleting them
-	b.report(fmt.Sprintf("restart (%d partitions, RF %d): created and led after %v; first record to each p99 %.0f ms; all led %v after a restart of all servers; then idle: %.3f cores, RSS %.0f MB in all",
+	b.report(fmt.Sprintf("restart (%d partitions, RF %d): created and led after %v; first record to each p99 %.0f ms; "+
+		"all led %v after a restart of all servers; then idle: %.3f cores, RSS %.0f MB in all",
 		b.partitions, b.replication, created.Round(time.Millisecond), first.at(.99), started.Round(time.Millisecond), cpu.Seconds()/elapsed.Seconds(), mb(u.RSS)),
 		figure{name: "start", value: started.Seconds(), unit: "s", main: true, less: true}, cores(cpu, elapsed).asMain().named("idle"), memory(u),
-		figure{name: "created in", value: created.Seconds(), unit: "s", less: true}, figure{name: "first record to each p99", value: first.at(.99), unit: "ms", less: true})
+		figure{name: "created in", value: created.Seconds(), unit: "s", less: true}, figure{
+			name: "first record to each p99", value: first.at(.99), unit: "ms", less: true,
+		})
 	return nil
 }
 
@@ -90,7 +93,8 @@ func (b *bench) reopen(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b.report(fmt.Sprintf("reopen (%d MB in %d partitions, RF %d): all led %v after a restart of all servers; RSS %.0f MB in all", b.preload, b.partitions, b.replication,
+	b.report(fmt.Sprintf("reopen (%d MB in %d partitions, RF %d): all led %v after a restart of all servers; RSS %.0f MB in all",
+		b.preload, b.partitions, b.replication,
 		started.Round(time.Millisecond), mb(u.RSS)), figure{name: "start", value: started.Seconds(), unit: "s", main: true, less: true}, memory(u))
 	return nil
 }

@@ -138,7 +138,8 @@ func (q *queue) drainAfter(fill func(bytes int64) (records int64, err error)) er
 		return err
 	}
 	n := float64(got.Load())
-	q.report(fmt.Sprintf("queue (%d members, %s): %.0f records/s for %.1f s; servers: %.2f cpu-µs/record", q.perGroup, q.params(), n/elapsed.Seconds(), elapsed.Seconds(), cpu.Seconds()*1e6/n),
+	q.report(fmt.Sprintf("queue (%d members, %s): %.0f records/s for %.1f s; servers: %.2f cpu-µs/record",
+		q.perGroup, q.params(), n/elapsed.Seconds(), elapsed.Seconds(), cpu.Seconds()*1e6/n),
 		figure{value: n / elapsed.Seconds(), unit: "records/s", main: true}, cores(cpu, elapsed))
 	return nil
 }

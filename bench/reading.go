@@ -139,7 +139,8 @@ func (b *bench) consume(ctx context.Context) error {
 	if b.consumers > 1 {
 		who = fmt.Sprintf("%d consumers at once, ", b.consumers)
 	}
-	b.report(fmt.Sprintf("consume (%s%s): %.1f MB/s; servers: %.2f cpu-ms/MB", who, b.params(), mb(bytes)/elapsed.Seconds(), float64(cpu.Milliseconds())/mb(bytes)),
+	b.report(fmt.Sprintf("consume (%s%s): %.1f MB/s; servers: %.2f cpu-ms/MB", who, b.params(),
+		mb(bytes)/elapsed.Seconds(), float64(cpu.Milliseconds())/mb(bytes)),
 		throughput(bytes, elapsed), cpuPerMB(cpu, bytes))
 	return nil
 }
@@ -206,7 +207,8 @@ func (b *bench) readBehind(ctx context.Context, cold bool) error {
 		return err
 	}
 	in, out := during*int64(b.size), read.Load()*int64(b.size)
-	b.report(fmt.Sprintf("behind (%d MB behind a producer at full speed, %s): read %.1f MB/s, produced %.1f MB/s; servers: %.2f cpu-ms/MB of both", b.preload, b.params(),
+	b.report(fmt.Sprintf("behind (%d MB behind a producer at full speed, %s): read %.1f MB/s, produced %.1f MB/s; "+
+		"servers: %.2f cpu-ms/MB of both", b.preload, b.params(),
 		mb(out)/elapsed.Seconds(), mb(in)/elapsed.Seconds(), float64(cpu.Milliseconds())/mb(in+out)),
 		throughput(out, elapsed).named("read"), throughput(in, elapsed).named("produced"), cpuPerMB(cpu, in+out))
 	return nil
@@ -245,7 +247,8 @@ func (b *bench) memory(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b.report(fmt.Sprintf("memory (produced and read at full speed, %s): RSS %.0f MB in all (peak %.0f); servers: %.2f cores", b.params(), mb(now.RSS), mb(now.PeakRSS), cpu.Seconds()/elapsed.Seconds()),
+	b.report(fmt.Sprintf("memory (produced and read at full speed, %s): RSS %.0f MB in all (peak %.0f); servers: %.2f cores",
+		b.params(), mb(now.RSS), mb(now.PeakRSS), cpu.Seconds()/elapsed.Seconds()),
 		memory(now), cores(cpu, elapsed))
 	return nil
 }

@@ -7,7 +7,10 @@ import (
 )
 
 func round(mbps, p99 float64) []figure {
-	return []figure{{value: mbps, unit: "MB/s", main: true}, {name: "p99", value: p99, unit: "ms", main: true, less: true}, {value: 0.5, unit: "cores", less: true}}
+	return []figure{
+		{value: mbps, unit: "MB/s", main: true}, {name: "p99", value: p99, unit: "ms", main: true, less: true},
+		{value: 0.5, unit: "cores", less: true},
+	}
 }
 
 func TestTableShowsMediansSpreadAndRatios(t *testing.T) {
@@ -18,7 +21,8 @@ func TestTableShowsMediansSpreadAndRatios(t *testing.T) {
 		theirs: {round(50, 1000), round(100, 1500), round(100, 1250)},
 	}})
 	want := "| workload | Chronik | Kafka | ÷ Kafka |\n|---|---|---|---|\n" +
-		"| full speed | 100 MB/s (50.0–200), p99 20.0 ms (10.0–30.0), 0.50 cores | 100 MB/s (50.0–100), p99 1,250 ms (1,000–1,500), 0.50 cores | **2.00** / **0.02** |\n"
+		"| full speed | 100 MB/s (50.0–200), p99 20.0 ms (10.0–30.0), 0.50 cores | 100 MB/s (50.0–100), " +
+		"p99 1,250 ms (1,000–1,500), 0.50 cores | **2.00** / **0.02** |\n"
 	if out.String() != want {
 		t.Errorf("the table is\n%s\nwant\n%s", out.String(), want)
 	}

@@ -43,7 +43,10 @@ func onBucket(reads bool, run func(*tiers, context.Context) error) func(*bench, 
 			return err
 		}
 		defer cl.Close()
-		t := &tiers{bench: b, url: "s3://bench?endpoint=" + server.URL + "&credentials=" + url.QueryEscape(keys), admin: kadm.NewClient(cl), about: &client.Cluster{Client: cl}}
+		t := &tiers{
+			bench: b, url: "s3://bench?endpoint=" + server.URL + "&credentials=" + url.QueryEscape(keys),
+			admin: kadm.NewClient(cl), about: &client.Cluster{Client: cl},
+		}
 		if _, err := t.startEmpty(ctx); err != nil {
 			return err
 		}

@@ -58,7 +58,9 @@ func addUser(ctx context.Context, c *harness.Cluster) error {
 	}
 	defer cl.Close()
 	for {
-		r, err := kadm.NewClient(cl).AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: user.User, Password: user.Pass, Mechanism: kadm.ScramSha512, Iterations: 4096}})
+		r, err := kadm.NewClient(cl).AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{
+			{User: user.User, Password: user.Pass, Mechanism: kadm.ScramSha512, Iterations: 4096},
+		})
 		if err == nil {
 			err = r.Error()
 		}
@@ -90,7 +92,8 @@ func (b *bench) logins(ctx context.Context) error {
 		return err
 	}
 	each := float64(cpu.Microseconds()) / 1e3 / float64(b.connections)
-	b.report(fmt.Sprintf("logins (%d connections, %d at a time): %.2f s, %s; servers: %.2f cpu-ms each", b.connections, loginsAtOnce, elapsed.Seconds(), lat, each),
+	b.report(fmt.Sprintf("logins (%d connections, %d at a time): %.2f s, %s; servers: %.2f cpu-ms each",
+		b.connections, loginsAtOnce, elapsed.Seconds(), lat, each),
 		figure{value: elapsed.Seconds(), unit: "s", main: true, less: true}, figure{value: each, unit: "cpu-ms each", main: true, less: true})
 	return nil
 }

@@ -188,7 +188,8 @@ func (b *bench) txnFailover(ctx context.Context) error {
 		}
 	}
 	took := time.Since(killed)
-	b.report(fmt.Sprintf("txn-failover (kill -9 of the coordinator while a producer commits transactions): the next one is committed after %v", took.Round(time.Millisecond)),
+	b.report(fmt.Sprintf("txn-failover (kill -9 of the coordinator while a producer commits transactions): "+
+		"the next one is committed after %v", took.Round(time.Millisecond)),
 		figure{value: took.Seconds(), unit: "s", main: true, less: true})
 	return restart(ctx)
 }

@@ -40,7 +40,8 @@ func (b *bench) start(ctx context.Context) error {
 	if err := cl.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: payload(100)}).FirstErr(); err != nil {
 		return err
 	}
-	b.printf("start: %d nodes ready in %v, first acknowledgement after %v", len(b.cluster.Nodes), ready.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
+	b.printf("start: %d nodes ready in %v, first acknowledgement after %v", len(b.cluster.Nodes),
+		ready.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
 	return nil
 }
 
@@ -80,11 +81,15 @@ func (b *bench) produce(ctx context.Context) error {
 		who = fmt.Sprintf("%d producers, ", b.producers)
 	}
 	each := figure{value: float64(m.servers.Written) / float64(bytes*int64(b.replication)), unit: writtenUnit, less: true}
-	figures := []figure{throughput(bytes, m.elapsed), {name: "p99", value: m.latency.at(.99), unit: "ms", less: true}, cpuPerMB(m.cpu, bytes), m.diskWrites(), each}
+	figures := []figure{
+		throughput(bytes, m.elapsed), {name: "p99", value: m.latency.at(.99), unit: "ms", less: true},
+		cpuPerMB(m.cpu, bytes), m.diskWrites(), each,
+	}
 	if b.disk > 0 {
 		figures = append(figures, figure{value: 100 * float64(m.servers.Written) / m.elapsed.Seconds() / b.disk, unit: "% of the disk"})
 	}
-	b.report(fmt.Sprintf("produce (%s%s): %.1f MB/s, %.0f records/s, %s; servers: %.2f written for each byte, %.1f cpu-ms/MB, %.2f cores, RSS %.0f MB in all (peak %.0f); whole machine: %.0f disk writes/s", who, b.params(),
+	b.report(fmt.Sprintf("produce (%s%s): %.1f MB/s, %.0f records/s, %s; servers: %.2f written for each byte, "+
+		"%.1f cpu-ms/MB, %.2f cores, RSS %.0f MB in all (peak %.0f); whole machine: %.0f disk writes/s", who, b.params(),
 		mb(bytes)/m.elapsed.Seconds(), float64(m.done)/m.elapsed.Seconds(), m.latency, each.value, float64(m.cpu.Milliseconds())/mb(bytes),
 		m.cpu.Seconds()/m.elapsed.Seconds(), mb(m.servers.RSS), mb(m.servers.PeakRSS), m.diskWrites().value), figures...)
 	return nil

@@ -18,11 +18,11 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/freeport"
 )
 
-// patience bounds every wait. It is only used up if something is wrong.
+// patience is the timeout for every wait. It expires only if something is wrong.
 const patience = time.Minute
 
-// Server is a broker, or a cluster of them, that belongs to a test. Its methods end the test if
-// they fail, so they must be called from the test's goroutine, like testing.T.FailNow.
+// Server is a broker or cluster owned by a test. Its methods fail the test on error, so they must be
+// called from the test's goroutine, like testing.T.FailNow.
 type Server struct {
 	t       testing.TB
 	brokers []*broker // by node id, from 1
@@ -34,8 +34,8 @@ type broker struct {
 	node *node.Node // nil while it is stopped
 }
 
-// Start starts a broker, or a cluster with Nodes, and returns once it serves clients and has its
-// topics. It ends with the test t and all its subtests.
+// Start starts a broker, or a cluster if Nodes is given, and returns once it is ready for clients and
+// its topics exist. It is shut down when t and all its subtests complete.
 func Start(t testing.TB, opts ...Option) *Server {
 	t.Helper()
 	o := options{nodes: 1}
@@ -90,8 +90,8 @@ func (s *Server) open(o *options) error {
 	return explain(s.brokers[0].node.CreateTopics(ctx, topics))
 }
 
-// close ends the servers that still run. Their data is not needed any more, so they need not stop
-// in an orderly way.
+// close stops the nodes that still run. Their data is no longer needed, so the shutdown need not be
+// graceful.
 func (s *Server) close() {
 	s.t.Helper()
 	for _, b := range s.brokers {
@@ -158,7 +158,7 @@ func (s *Server) start(b *broker) error {
 	}
 }
 
-// terminate closes the node, if it runs, in an orderly way.
+// terminate shuts the node down gracefully, if it is running.
 func (b *broker) terminate() error {
 	n := b.node
 	b.node = nil
@@ -170,8 +170,7 @@ func (b *broker) terminate() error {
 	return n.Close(ctx)
 }
 
-// kill closes the node, if it runs, without any order. It returns no error: failures are the
-// purpose of a kill.
+// kill stops the node abruptly, if it is running. Errors are expected then, so it returns none.
 func (b *broker) kill() error {
 	n := b.node
 	b.node = nil
@@ -184,8 +183,8 @@ func (b *broker) kill() error {
 // Addr returns the host:port of the broker, or of node 1 of a cluster.
 func (s *Server) Addr() string { return s.brokers[0].cfg.KafkaAddr }
 
-// Addrs returns the host:port of each node, for a client that is to find the cluster whichever
-// nodes are up. They stay the same when nodes are restarted.
+// Addrs returns the host:port of each node, for use as a client's bootstrap servers. The addresses are
+// stable across restarts.
 func (s *Server) Addrs() []string {
 	var all []string
 	for _, b := range s.brokers {
@@ -194,32 +193,31 @@ func (s *Server) Addrs() []string {
 	return all
 }
 
-// Stop stops the nodes with these ids, or all, in an orderly way, as SIGTERM does: they hand their
-// leaderships over and answer the requests under way. A node that is stopped already stays so.
+// Stop gracefully stops the nodes with these ids, or all nodes if none is given, as SIGTERM does: they
+// transfer leadership and complete in-flight requests. Stopped nodes are skipped.
 func (s *Server) Stop(nodes ...int32) {
 	s.t.Helper()
 	s.must("Stop", s.each(nodes, (*broker).terminate))
 }
 
-// Kill stops the nodes with these ids, or all, as SIGKILL does: their connections break, requests
-// under way get no answer, and the other nodes elect new leaders.
+// Kill crashes the nodes with these ids, or all nodes if none is given, as SIGKILL does: connections
+// drop, in-flight requests get no response, and the other nodes elect new leaders.
 func (s *Server) Kill(nodes ...int32) {
 	s.t.Helper()
 	s.must("Kill", s.each(nodes, (*broker).kill))
 }
 
-// Restart starts the nodes with these ids, or all, with their data and at their old addresses, and
-// returns once they serve clients. It stops those that run first. A node serves clients only while
-// more than half of all nodes run: to bring back a cluster that has lost more, name several nodes,
-// or none.
+// Restart restarts the nodes with these ids, or all nodes if none is given, with the same data and
+// addresses, and returns once they are ready for clients. Running nodes are stopped first. A node is
+// ready only while a majority of the nodes runs, so after a loss of quorum restart enough nodes in one
+// call.
 func (s *Server) Restart(nodes ...int32) {
 	s.t.Helper()
 	s.must("Restart", s.each(nodes, (*broker).terminate))
 	s.must("Restart", s.each(nodes, s.start))
 }
 
-// Leader returns the id of the node that leads a partition. After the end of a leader it waits for
-// the next one.
+// Leader returns the node id of a partition's leader. During a failover it waits for the new leader.
 func (s *Server) Leader(topic string, partition int32) int32 {
 	s.t.Helper()
 	up := func(id int32) bool { return id >= 1 && int(id) <= len(s.brokers) && s.brokers[id-1].node != nil }

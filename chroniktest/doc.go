@@ -1,5 +1,5 @@
-// Package chroniktest runs Chronik brokers for the length of a test. Kafka clients use them
-// unchanged.
+// Package chroniktest runs in-process Chronik brokers for the duration of a test. They work with
+// unmodified Kafka clients.
 //
 //	func TestOrders(t *testing.T) {
 //		srv := chroniktest.Start(t, chroniktest.Topic("orders", 6))
@@ -13,12 +13,12 @@
 //
 // It behaves like chronik-server, with these differences:
 //
-//   - Consumer groups do not wait three seconds for more members before they begin
+//   - Consumer groups skip the three-second initial rebalance delay
 //     (group.initial.rebalance.delay.ms is 0).
-//   - The topics of consumer groups and transactions have one partition each, and not 50.
-//   - Nothing is fsynced. The data survives Server.Kill, and not the end of the test.
+//   - __consumer_offsets and __transaction_state have one partition each instead of 50.
+//   - Nothing is fsynced. The data survives Server.Kill, but not the end of the test.
 //
-// A cluster has new leaders as soon as Server.Kill or Server.Stop returns, but a client must ask
-// for them. franz-go waits up to five seconds before it asks again, unless the option
-// kgo.MetadataMinAge shortens that.
+// A cluster has new leaders as soon as Server.Kill or Server.Stop returns, but clients must refresh
+// their metadata to find them. franz-go waits up to five seconds between refreshes, unless you lower
+// kgo.MetadataMinAge.
 package chroniktest

@@ -45,7 +45,7 @@ func Config(name, value string) Option {
 	return func(o *options) { o.values = append(o.values, [2]string{name, value}) }
 }
 
-// mostNodes keeps a slip of the pen from starting thousands.
+// mostNodes keeps a typo from starting thousands of nodes.
 const mostNodes = 9
 
 // defaults are the configs that differ from those of a server.
@@ -71,7 +71,7 @@ func (o *options) apply(cfg *config.Node) error {
 			cfg.SetKafka(name, value)
 		}
 	}
-	cfg.Fit(config.Machine{}) // the machine is the test's: only a memory-limit of the broker's own makes it smaller
+	cfg.Fit(config.Machine{}) // The test owns the machine's resources, so only an explicit memory-limit applies.
 	return explain(cfg.Validate())
 }
 
@@ -79,7 +79,8 @@ func (o *options) apply(cfg *config.Node) error {
 func (o *options) newTopics() (out []controller.NewTopic, err error) {
 	var errs []error
 	for _, t := range o.topics {
-		n := controller.NewTopic{Name: t.name, Partitions: int32(min(t.partitions, config.MaxPartitionsPerTopic+1)), ReplicationFactor: -1, Configs: map[string]string{}}
+		n := controller.NewTopic{Name: t.name, Partitions: int32(min(t.partitions, config.MaxPartitionsPerTopic+1)),
+			ReplicationFactor: -1, Configs: map[string]string{}}
 		if t.partitions < 1 {
 			errs = append(errs, fmt.Errorf("topic %s: %d partitions are too few: at least 1", t.name, t.partitions))
 		}
@@ -101,7 +102,7 @@ func (o *options) newTopics() (out []controller.NewTopic, err error) {
 	return out, errors.Join(errs...)
 }
 
-// explain returns an error in the words of Config: a test has no flags.
+// explain rewrites an error so that it refers to Config, because a test has no flags.
 func explain(err error) error {
 	return config.Renamed(err, func(flag string) string {
 		switch name := config.KafkaName(flag); {

@@ -56,7 +56,8 @@ func checkForgetting(fset *token.FileSet, files []*ast.File, info *types.Info) (
 						}
 						_, field := to.(*ast.SelectorExpr)
 						if field && len(n.Lhs) == len(n.Rhs) && shortens(n.Rhs[i], name) && !cleared[name] && refers(info.TypeOf(to)) && !borrowed[f.Name.Name+": "+name] {
-							bad = append(bad, fmt.Sprintf("%s: %s keeps what it no longer contains: shorten it by slices.Delete, or clear the places first", fset.Position(n.Pos()), name))
+							bad = append(bad,
+								fmt.Sprintf("%s: %s keeps what it no longer contains: shorten it by slices.Delete, or clear the places first", fset.Position(n.Pos()), name))
 						}
 					}
 				}

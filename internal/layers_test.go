@@ -1,4 +1,4 @@
-// Package internal holds no code: this test keeps the order of the packages below it.
+// Package internal holds only tests. This one enforces the import layering of the packages below it.
 package internal
 
 import (

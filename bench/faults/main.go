@@ -1,11 +1,12 @@
 //go:build linux
 
-// Faults measures what clients feel when a node, its disk or its network is slow, and prints a table
-// in Markdown. "make help" lists its targets.
+// Command faults measures the impact on clients when a node, its disk or its network is slow, and
+// prints a table in Markdown. "make help" lists its targets.
 //
-// Each server is a real process on a test host of its own, which is a network namespace with no way
-// out. For each row the program starts itself again in new namespaces. When that trial ends, Linux
-// ends its processes and removes its hosts, so no fault outlasts its row. It needs root.
+// Each server is a real process on a test host of its own, which is a network namespace without
+// external connectivity. For each row the program starts itself again in new namespaces. When that
+// trial ends, Linux ends its processes and removes its hosts, so no fault outlasts its row. It needs
+// root.
 package main
 
 import (

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// promised is the time after which a sick node must slow nobody, and the status must name it.
+// promised is the time after which a degraded node must not slow down any client, and the status must name it.
 const promised = 10 * time.Second
 
 func sickTable() table {
@@ -101,7 +101,7 @@ func (l *lab) harm(ctx context.Context, c *cluster, f fault) (time.Time, error) 
 	return began, f(ctx, l, c.Node(int32(l.node)))
 }
 
-// statusAfter asks a sound node for the cluster's status after a wait, and delivers its findings.
+// statusAfter asks a healthy node for the cluster's status after a wait, and delivers its findings.
 func (l *lab) statusAfter(ctx context.Context, c *cluster, wait time.Duration) <-chan string {
 	result := make(chan string, 1)
 	go func() {

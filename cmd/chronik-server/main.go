@@ -1,5 +1,4 @@
-// Command chronik-server runs a node of Chronik, a streaming server that Kafka clients use
-// unchanged.
+// Command chronik-server runs a node of Chronik, a Kafka-compatible streaming server.
 package main
 
 import (

@@ -1,6 +1,6 @@
-// Command chronik administers a cluster, reads and writes records, and checks data directories.
-// Under the name chronik-server it is the server, so that a package needs only one program.
-// Under names such as kafka-topics it stands in for Kafka's tools.
+// Command chronik administers a cluster, produces and consumes records, and checks data directories. When
+// invoked as chronik-server it runs the server, so that a package needs only one binary. When invoked as
+// kafka-topics or a similar name, it emulates that Kafka tool.
 package main
 
 import (

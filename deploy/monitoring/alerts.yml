@@ -1,5 +1,5 @@
 # Alerts for a Chronik cluster. docs/monitoring.md says how to use them, and docs/troubleshooting.md what each asks you to do.
-# `make monitoring` starts servers, makes the faults, and checks that each rule fires for its fault and for nothing else.
+# `make monitoring` starts servers, injects the faults, and checks that each rule fires for its fault and for nothing else.
 groups:
   - name: chronik-availability
     rules:
@@ -9,10 +9,10 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'Node {{ $labels.instance }} does not answer'
+          summary: 'Node {{ $labels.instance }} is down'
           description: >-
-            Prometheus can't read its metrics. Look at the node's process and the end of its log. Clients are
-            served by the other nodes as long as a majority of each partition's replicas is there.
+            Prometheus can't scrape the node. Check its process and the end of its log. Partitions remain available
+            as long as a majority of their replicas is up.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chroniknodedown
       - alert: ChronikNoMetadataLeader
         expr: max by (job) (chronik_metadata_leader_known) < 1
@@ -20,10 +20,10 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'The metadata of {{ $labels.job }} have no leader'
+          summary: 'Cluster {{ $labels.job }} has no metadata leader (active controller)'
           description: >-
-            Topics, configs and users can't be changed, and nodes that start stay behind. Start the nodes that
-            are down: a majority of those that vote on the metadata is needed.
+            Topics, configs and users can't be changed, and starting nodes can't catch up. Start the nodes that are
+            down to restore a majority of the metadata voters.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chroniknometadataleader
       - alert: ChronikPartitionsLeaderless
         expr: max by (job) (chronik_partitions_leaderless) > 0
@@ -33,8 +33,8 @@ groups:
         annotations:
           summary: '{{ $value }} partitions of {{ $labels.job }} have no leader'
           description: >-
-            Clients can neither write nor read them. /readyz of any node names them, and the nodes whose
-            replicas are missing: start those.
+            These partitions are offline for producers and consumers. /readyz on any node lists them and the nodes
+            with missing replicas. Start those nodes.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikpartitionsleaderless
       - alert: ChronikPartitionsUnderReplicated
         expr: sum by (job) (chronik_partitions_under_replicated) > 0
@@ -42,11 +42,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $value }} partitions of {{ $labels.job }} lack a replica'
+          summary: '{{ $value }} partitions of {{ $labels.job }} are under-replicated'
           description: >-
-            They are served, but the next failure may stop them. /readyz of any node names them, and the nodes
-            whose replicas are missing: start those, or replace them. Do not stop another node until this is
-            over.
+            Another failure may take them offline. /readyz on any node lists them and the nodes with missing
+            replicas. Start or replace those nodes, and do not stop another node until the alert clears.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikpartitionsunderreplicated
       - alert: ChronikReplicaFenced
         expr: chronik_replicas_fenced > 0
@@ -54,10 +53,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $value }} replicas on {{ $labels.instance }} are damaged and take no part'
+          summary: '{{ $value }} replicas on {{ $labels.instance }} are fenced because of corruption'
           description: >-
-            The cluster replaces such a replica by itself if the others are a majority. If that does not happen,
-            the log of the node says why (replica fenced).
+            The cluster replaces a fenced replica automatically if the other replicas form a majority. If it does
+            not, search the node's log for "replica fenced".
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikreplicafenced
   - name: chronik-disk
     rules:
@@ -67,10 +66,10 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'Node {{ $labels.instance }} refuses writes, because its disk is full'
+          summary: 'Node {{ $labels.instance }} is rejecting writes because its disk is full'
           description: >-
-            Lower the retention of topics, delete topics or records, or grow the disk. Never delete files by
-            hand. The node takes writes again by itself.
+            Lower topic retention, delete topics or records, or grow the disk. Never delete files by hand. Writes
+            resume automatically.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikwritesrefused
       - alert: ChronikDiskFillsUp
         expr: chronik_disk_free_bytes / chronik_disk_size_bytes < 0.15
@@ -80,8 +79,8 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} left'
           description: >-
-            Lower the retention of topics, delete topics or records, grow the disk, or move partitions to nodes
-            with more space.
+            Lower topic retention, delete topics or records, grow the disk, or reassign partitions to nodes with
+            more space.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikdiskfillsup
       - alert: ChronikDiskDamagesData
         expr: increase(chronik_damage_found_total[1h]) > 0 or increase(chronik_scrub_log_damage_total[1h]) > 0
@@ -89,10 +88,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'The disk of {{ $labels.instance }} has returned damaged data'
+          summary: 'The disk of {{ $labels.instance }} has returned corrupt data'
           description: >-
-            Damaged records are fetched again from other replicas. A disk that does this will do it again: look
-            at the kernel's log and the disk's own, and replace it.
+            Corrupt records are repaired from other replicas, but the fault is likely to recur. Check the kernel log
+            and the disk's error log, and replace the disk.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikdiskdamagesdata
       - alert: ChronikRecordsDamaged
         expr: chronik_damaged_partitions > 0
@@ -100,9 +99,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $value }} partitions on {{ $labels.instance }} have damaged records that are not repaired'
+          summary: '{{ $value }} partitions on {{ $labels.instance }} have unrepaired corrupt records'
           description: >-
-            No other replica has sent them. Start the nodes that are down. The log of the node names the
+            No other replica has supplied an intact copy. Start the nodes that are down. The node's log lists the
             partitions and offsets.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikrecordsdamaged
       - alert: ChronikReplicasDiffer
@@ -111,10 +110,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Replicas on {{ $labels.instance }} have differed from the others'
+          summary: 'Replicas on {{ $labels.instance }} have diverged from their peers'
           description: >-
-            The replica that a majority contradicts is repaired. The log names the partition and the offsets.
-            Look at the disk and the memory of the node.
+            The replica that differs from the majority is repaired automatically. The log has the partition and
+            offsets. Check the node's disk and memory.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikreplicasdiffer
       - alert: ChronikLogStalls
         expr: chronik_log_stall_seconds > 1
@@ -122,9 +121,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'The disk of {{ $labels.instance }} has not finished a write for {{ $value }} seconds'
+          summary: 'A disk write on {{ $labels.instance }} has been stalled for {{ $value }} seconds'
           description: >-
-            Every write waits for the log. Look for other programs that use the disk, and at the kernel's log.
+            All writes wait for the write-ahead log. Check for competing disk I/O, and check the kernel log.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chroniklogstalls
       - alert: ChronikClockSkew
         expr: abs(chronik_clock_skew_seconds) > 5
@@ -154,11 +153,11 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Node {{ $labels.sick_node }} is sick: its {{ $labels.cause }} {{ if $labels.peer }}to node {{ $labels.peer }} is broken{{ else }}is slow{{ end }}'
+          summary: 'Node {{ $labels.sick_node }} is degraded: its {{ $labels.cause }} {{ if $labels.peer }}to node {{ $labels.peer }} is broken{{ else }}is slow{{ end }}'
           description: >-
-            {{ if not $labels.peer }}Its delay is {{ $value | humanizeDuration }}, where the others have
+            {{ if not $labels.peer }}Its latency is {{ $value | humanizeDuration }}, while other nodes have
             {{ range printf "max(chronik_node_sick_others_delay_seconds{job=%q,sick_node=%q})" $labels.job $labels.sick_node | query }}{{ . | value | humanizeDuration }}{{ end }}.{{ end }}
-            The other nodes serve its clients. Stop none of them meanwhile.
+            The other nodes serve its clients. Do not stop any of them until it recovers.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chroniknodesick
       - alert: ChronikNodeCutOff
         expr: chronik_node_cut_off > 0
@@ -166,9 +165,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.instance }} does not reach a majority of the nodes'
+          summary: '{{ $labels.instance }} cannot reach a majority of the nodes'
           description: >-
-            If the other nodes run, the network cuts this one off from them.
+            If the other nodes are running, this node is isolated by a network partition.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chroniknodecutoff
       - alert: ChronikNodeStoodStill
         expr: increase(chronik_standstill_seconds_total[10m]) > 1
@@ -176,10 +175,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Node {{ $labels.instance }} did not run for {{ $value | humanizeDuration }}'
+          summary: 'Node {{ $labels.instance }} was paused for {{ $value | humanizeDuration }}'
           description: >-
-            The process was paused, or got no CPU time, and others took its leaderships. Give the machine more
-            CPU time, or set a longer --election-timeout.
+            The process was suspended or starved of CPU, and lost its leaderships. Give the machine more CPU, or
+            raise --election-timeout.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chroniknodestoodstill
       - alert: ChronikLeadersChange
         expr: sum by (job) (increase(chronik_leaderships_taken_total[30m])) > 5 * (sum by (job) (chronik_partitions_led) + 1)
@@ -187,10 +186,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'The leaders of {{ $labels.job }} change again and again'
+          summary: 'Cluster {{ $labels.job }} has frequent leader changes'
           description: >-
-            Each partition has had more than five leaders in half an hour. Look for nodes that start over and
-            over, that stand still, or that have a bad link.
+            Partitions have had more than five leaders each in half an hour. Look for crash loops, process pauses
+            and unreliable network links.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikleaderschange
       - alert: ChronikPartitionsNearLimit
         expr: chronik_partitions / chronik_partitions_most > 0.9
@@ -198,9 +197,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Node {{ $labels.instance }} has memory for few further partitions'
+          summary: 'Node {{ $labels.instance }} is close to its partition limit'
           description: >-
-            Topics beyond the limit are refused. Add nodes, give this one more memory (--memory-limit), or
+            New topics beyond the limit are rejected. Add nodes, give this node more memory (--memory-limit), or
             delete topics.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikpartitionsnearlimit
       - alert: ChronikConnectionsRefused
@@ -209,9 +208,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Node {{ $labels.instance }} refuses clients: {{ $labels.reason }}'
+          summary: 'Node {{ $labels.instance }} is rejecting connections: {{ $labels.reason }}'
           description: >-
-            Find the client with the many connections (chronik_server_connections_per_address_peak), or raise
+            Find the client that holds too many connections (chronik_server_connections_per_address_peak), or raise
             --max-connections or --max-connections-per-addr.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikconnectionsrefused
       - alert: ChronikProducersRefused
@@ -220,10 +219,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Node {{ $labels.instance }} refuses new idempotent producers'
+          summary: 'Node {{ $labels.instance }} is rejecting new idempotent producers'
           description: >-
-            The memory for what is remembered of them is used up. Lower producer.id.expiration.ms, or give the
-            node more memory.
+            Producer state has reached its memory limit. Lower producer.id.expiration.ms, or give the node more
+            memory.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikproducersrefused
       - alert: ChronikCompactionBehind
         expr: chronik_log_cleaner_due_partitions > 0 and chronik_log_cleaner_max_dirty_ratio > 0.9
@@ -231,10 +230,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Compaction on {{ $labels.instance }} does not keep up'
+          summary: 'Log compaction on {{ $labels.instance }} is falling behind'
           description: >-
-            Raise log.cleaner.io.max.bytes.per.second or the memory for keys (log.cleaner.dedupe.buffer.size),
-            and look in the log for compactions that fail.
+            Raise log.cleaner.io.max.bytes.per.second or log.cleaner.dedupe.buffer.size, and check the log for
+            failed compactions.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikcompactionbehind
   - name: chronik-clients
     rules:
@@ -244,22 +243,23 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Group {{ $labels.group }} is {{ $value }} records behind the end of {{ $labels.topic }}, and falls back further'
+          summary: 'Consumer lag of group {{ $labels.group }} on {{ $labels.topic }} is {{ $value }} records and growing'
           description: >-
-            Its members are gone, stuck, or too slow. chronik group describe shows them with the lag of each
+            Its consumers are down, stuck or too slow. chronik group describe shows the members and the lag of each
             partition.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikgroupfallsbehind
       # The sum comes first, because a partition's lag goes to another node with its leadership.
-      # Jobs that wait for their time do not count. Nodes of 0.4.0 have no such series.
+      # Scheduled jobs do not count. Nodes of 0.4.0 have no such series.
       - alert: ChronikQueueGrows
         expr: sum by (job, group, topic) (chronik_share_lag_records - chronik_share_scheduled_records or chronik_share_lag_records) > 1000 and delta(sum by (job, group, topic) (chronik_share_lag_records - chronik_share_scheduled_records or chronik_share_lag_records)[15m:]) > 0
         for: 15m
         labels:
           severity: warning
         annotations:
-          summary: 'Share group {{ $labels.group }} has {{ $value }} unfinished records in {{ $labels.topic }}, and the queue grows'
+          summary: 'The backlog of share group {{ $labels.group }} on {{ $labels.topic }} is {{ $value }} records and growing'
           description: >-
-            Its members are gone, too few, or fail at their jobs. chronik group describe shows them.
+            Its consumers are down, too few, or failing to process records. chronik group describe shows the
+            members.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikqueuegrows
       - alert: ChronikQueueAtLimit
         expr: sum by (job, group, topic, limit) (chronik_share_limited_partitions) > 0
@@ -267,9 +267,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'The limit on {{ $labels.limit }} keeps jobs of {{ $labels.topic }} from share group {{ $labels.group }}'
+          summary: 'The {{ $labels.limit }} limit is blocking delivery from {{ $labels.topic }} to share group {{ $labels.group }}'
           description: >-
-            More workers do not help. chronik group describe names the partitions and the remedy.
+            Adding consumers does not help. chronik group describe lists the partitions and a suggested action.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikqueueatlimit
       - alert: ChronikQueueLosesJobs
         expr: sum by (job, group, topic) (chronik_share_expiring_partitions) > 0
@@ -279,7 +279,7 @@ groups:
         annotations:
           summary: 'Retention will soon delete jobs of {{ $labels.topic }} that share group {{ $labels.group }} has not finished'
           description: >-
-            chronik group describe names the partitions, and the config that deletes them.
+            chronik group describe lists the affected partitions and the retention config that applies.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikqueuelosesjobs
       - alert: ChronikDeadLettersWait
         expr: chronik_share_dead_letters_waiting > 0
@@ -287,10 +287,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Node {{ $labels.instance }} cannot write {{ $value }} dead letters'
+          summary: 'Node {{ $labels.instance }} cannot write {{ $value }} dead-letter records'
           description: >-
-            Their topic is missing, does not take dead letters, or has no leader. The node's log names the group
-            and the cause.
+            The dead-letter topic is missing, does not accept dead-letter records, or has no leader. The node's log
+            has the group and the cause.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikdeadletterswait
       - alert: ChronikTransactionHangs
         expr: chronik_transactions_oldest_seconds > 900
@@ -300,8 +300,8 @@ groups:
         annotations:
           summary: 'A transaction has been open for {{ $value | humanizeDuration }}'
           description: >-
-            Readers of committed records wait for it. chronik txn list shows the open ones, and chronik txn
-            abort ends one.
+            It blocks read_committed consumers. List open transactions with chronik txn list, and abort one with
+            chronik txn abort.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chroniktransactionhangs
       - alert: ChronikLinkLags
         expr: max by (job, link) (chronik_link_lag_seconds) > 300
@@ -311,7 +311,7 @@ groups:
         annotations:
           summary: 'The link {{ $labels.link }} lags by {{ $value | humanizeDuration }}'
           description: >-
-            A forced promotion would lose that much. chronik link status gives the cause.
+            A forced promotion would lose the records from that period. chronik link status shows the cause.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chroniklinklags
       - alert: ChronikLinkFails
         expr: max by (job, link) (chronik_link_failed_partitions + chronik_link_problems) > 0
@@ -321,7 +321,7 @@ groups:
         annotations:
           summary: 'The link {{ $labels.link }} has a failed mirror, or another problem'
           description: >-
-            Something of the source is not copied. chronik link status gives the cause.
+            Some of the source cluster's data is not being replicated. chronik link status shows the cause.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chroniklinkfails
       - alert: ChronikBucketFails
         expr: chronik_remote_failing > 0
@@ -329,9 +329,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'The work of {{ $labels.instance }} in the bucket fails'
+          summary: 'Object storage operations on {{ $labels.instance }} are failing'
           description: >-
-            Old records may be unreadable, and new ones stay on the disks. chronik cluster status gives the cause.
+            Tiered records may be unreadable, and new records accumulate on local disks. chronik cluster status
+            shows the cause.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikbucketfails
       - alert: ChronikUploadsBehind
         expr: chronik_remote_overdue_seconds > 1800
@@ -339,9 +340,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'The uploads of {{ $labels.instance }} have been behind for {{ $value | humanizeDuration }}'
+          summary: 'Tiered storage uploads on {{ $labels.instance }} have been behind for {{ $value | humanizeDuration }}'
           description: >-
-            The records that wait are only on the nodes, whose disks fill.
+            Records awaiting upload exist only on local disks, which are filling up.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikuploadsbehind
       - alert: ChronikBackupOld
         expr: >-
@@ -353,7 +354,7 @@ groups:
         annotations:
           summary: 'The cluster has no recent backup'
           description: >-
-            chronik backup list says what the last one waits for, or why it has failed.
+            chronik backup list shows why the latest backup is blocked or has failed.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikbackupold
       - alert: ChronikCertificateExpires
         expr: chronik_certificate_expiry_timestamp_seconds - time() < 14 * 86400
@@ -363,5 +364,5 @@ groups:
         annotations:
           summary: 'The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
           description: >-
-            Put a new one into {{ $labels.dir }}. The node takes it without a restart.
+            Put a renewed certificate in {{ $labels.dir }}. The node reloads it without a restart.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikcertificateexpires

@@ -27,7 +27,10 @@ func (r *release) packages(p program) error {
 	}
 	from := func(name string) string { return filepath.Join(r.source, "deploy", name) }
 	content := func(source, target, kind string, mode os.FileMode) *files.Content {
-		return &files.Content{Source: source, Destination: target, Type: kind, FileInfo: &files.ContentFileInfo{Owner: "root", Group: "root", Mode: mode, MTime: r.time}}
+		return &files.Content{
+			Source: source, Destination: target, Type: kind,
+			FileInfo: &files.ContentFileInfo{Owner: "root", Group: "root", Mode: mode, MTime: r.time},
+		}
 	}
 	contents := files.Contents{
 		content(binary, "/usr/bin/chronik", files.TypeFile, 0o755),

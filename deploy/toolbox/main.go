@@ -1,7 +1,7 @@
 //go:build unix
 
-// Command toolbox is the shell and the small utilities of the image chronik:VERSION-kafka. It acts by
-// the name of its link, and under its own name lists those names.
+// Command toolbox is the shell and the small utilities of the image chronik:VERSION-kafka. The name
+// that it is invoked by selects the utility. Under its own name it lists the utilities.
 //
 // The utilities have the options that start scripts and health checks use, and refuse the others.
 // They are Go, so that the image is built from one commit, without a base image.

@@ -75,11 +75,11 @@ func (a ACL) Check() error {
 	case a.Permission != Allow && a.Permission != Deny:
 		return fmt.Errorf("invalid permission type %s", a.Permission)
 	case !a.Principal.Valid() || !utf8.ValidString(string(a.Principal)):
-		return fmt.Errorf("%.64q is no principal: write it as TYPE:NAME, for example User:alice", string(a.Principal))
+		return fmt.Errorf("%.64q is not a valid principal: write it as TYPE:NAME, for example User:alice", string(a.Principal))
 	case len(a.Principal) > maxPrincipal:
 		return fmt.Errorf("the principal has %d bytes, and the limit is %d", len(a.Principal), maxPrincipal)
 	case a.Host != Wildcard && !a.addr().IsValid():
-		return fmt.Errorf("%.64q is no IP address: an ACL is for one address, or for %s", a.Host, Wildcard)
+		return fmt.Errorf("%.64q is not an IP address: an ACL is for one address, or for %s", a.Host, Wildcard)
 	}
 	return nil
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
-// Attempt is a client's login or request. The audit log has a field for each part, in every kind of
-// decision.
+// Attempt is a client's authentication attempt or request. The audit log has a field for each part, in
+// every kind of decision.
 type Attempt struct {
-	// Principal is the client's identity. If a login was refused, it is the identity that the
+	// Principal is the client's identity. If an authentication was refused, it is the identity that the
 	// client claimed, as far as that is known.
 	Principal Principal
 	Host      netip.Addr
@@ -35,8 +35,8 @@ const (
 	OfAdmin    = "Admin" // a path of the admin address
 )
 
-// Audit logs refused requests and logins, changes that affect other clients, and at level debug
-// also permitted requests.
+// Audit logs denied requests, authentication failures, changes that affect other clients, and at level
+// debug also permitted requests.
 //
 // Clients can't fill a disk with refusals, nor keep those of others out of the log. Each distinct
 // attempt gets one line a minute, and each client a fixed number of distinct attempts. Other lines
@@ -44,7 +44,7 @@ const (
 type Audit struct {
 	log   *slog.Logger
 	clock clock.Clock
-	own   bool // the log is a dedicated one, and has successful logins too
+	own   bool // the log is a dedicated one, and has successful authentications too
 
 	mu      sync.Mutex
 	minutes [len(decisions)]auditMinute
@@ -81,7 +81,7 @@ const (
 	// maxAuditName and maxAuditReason bound the text that a client can write into a line, in bytes.
 	maxAuditName   = 256
 	maxAuditReason = 512
-	// maxSums bounds the lines of a minute that say how many lines were omitted.
+	// maxSummaries bounds the lines of a minute that say how many lines were omitted.
 	maxSums = 20
 )
 
@@ -93,7 +93,7 @@ type auditMinute struct {
 }
 
 // auditClient holds the decisions of a minute about one client: a principal, or an address if the
-// client has not logged in.
+// client has not authenticated.
 type auditClient struct {
 	logged            map[auditLine]bool
 	repeated, omitted int
@@ -109,8 +109,8 @@ type auditLine struct {
 // NewAudit returns an audit log that writes to a logger.
 func NewAudit(log *slog.Logger, c clock.Clock) *Audit { return &Audit{log: log, clock: c} }
 
-// NewOwnAudit returns an audit log that writes to a logger of its own. It has successful logins
-// too.
+// NewOwnAudit returns an audit log that writes to a logger of its own. It has successful
+// authentications too.
 func NewOwnAudit(log *slog.Logger, c clock.Clock) *Audit {
 	return &Audit{log: log, clock: c, own: true}
 }
@@ -122,7 +122,7 @@ func (a *Audit) Changed(message string, args ...any) { a.log.Info(message, args.
 // makes.
 func (a *Audit) Own() bool { return a.own }
 
-// LoggedIn logs a successful login. how names the mechanism.
+// LoggedIn logs a successful authentication. how names the mechanism.
 func (a *Audit) LoggedIn(what Attempt, how string) {
 	what.Operation = Login
 	a.decided(loginAccepted, auditLine{Attempt: what}, func() string { return how })
@@ -135,8 +135,8 @@ func (a *Audit) level(d decision) slog.Level {
 	return decisions[d].level
 }
 
-// Refused logs a request that is refused, or that would be refused without the trial. reason says
-// which rule has decided. It is only called if a line is written.
+// Refused logs a request that is refused, or that would be denied outside trial mode. reason says which
+// rule has decided. It is only called if a line is written.
 func (a *Audit) Refused(what Attempt, trial bool, reason func() string) {
 	d := requestRefused
 	if trial {

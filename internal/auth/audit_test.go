@@ -40,7 +40,8 @@ func TestEachRefusalIsLoggedOnceAMinute(t *testing.T) {
 	}
 	out.Reset()
 	now.Advance(auditInterval)
-	if want := "level=WARN msg=\"lines were left out of the log\" message=\"a request was refused\" repeated=2 omitted=0 client=User:alice\n"; out.String() != want {
+	if want := "level=WARN msg=\"lines were left out of the log\" message=\"a request was refused\" " +
+		"repeated=2 omitted=0 client=User:alice\n"; out.String() != want {
 		t.Errorf("%s", out)
 	}
 	out.Reset()
@@ -54,14 +55,15 @@ func TestEachRefusalIsLoggedOnceAMinute(t *testing.T) {
 	}
 }
 
-// Whatever strangers send, a minute has a bounded number of lines of bounded length, and the log
+// Whatever attackers send, a minute has a bounded number of lines of bounded length, and the log
 // says how many are missing. It does not help them to claim another name each time.
 func TestStrangersCannotFillTheLog(t *testing.T) {
 	a, out, _ := audited(slog.LevelInfo)
 	each, most := decisions[loginRefused].each, decisions[loginRefused].most
 	host := func(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}) }
 	for i := range 3 * each {
-		a.LoginRefused(Attempt{Principal: User(fmt.Sprint(i, strings.Repeat("ä", 100_000))), Host: host(0), Resource: OfListener, Name: "PUBLIC"}, strings.Repeat("\n", 100_000))
+		a.LoginRefused(Attempt{Principal: User(fmt.Sprint(i, strings.Repeat("ä", 100_000))), Host: host(0),
+			Resource: OfListener, Name: "PUBLIC"}, strings.Repeat("\n", 100_000))
 	}
 	if lines := strings.Count(out.String(), "\n"); lines != each || out.Len() > each*4<<10 {
 		t.Errorf("%d lines with %d bytes of one address", lines, out.Len())
@@ -75,7 +77,8 @@ func TestStrangersCannotFillTheLog(t *testing.T) {
 	out.Reset()
 	a.Flush()
 	sums := out.String()
-	if lines := strings.Count(sums, "\n"); lines > maxSums || !strings.Contains(sums, fmt.Sprintf("message=\"a login was refused\" repeated=0 omitted=%d client=10.0.0.0\n", 2*each+1)) {
+	if lines := strings.Count(sums, "\n"); lines > maxSums ||
+		!strings.Contains(sums, fmt.Sprintf("message=\"a login was refused\" repeated=0 omitted=%d client=10.0.0.0\n", 2*each+1)) {
 		t.Errorf("%d lines: %s", lines, sums)
 	}
 }

@@ -36,7 +36,8 @@ func TestMalformedBearerMessages(t *testing.T) {
 	for _, m := range []string{
 		"", "\x01", "n,,\x01", "n,,\x01\x01", "n,,\x01auth=Bearer t", "n,,\x01auth=Bearer t\x01", "n,,\x01auth=Bearer \x01\x01", "n,,\x01auth=Basic t\x01\x01",
 		"n,,\x01auth=Bearer a\x01auth=Bearer b\x01\x01", "p=x,,\x01auth=Bearer t\x01\x01", "n,alice,\x01auth=Bearer t\x01\x01", "n,a=,\x01auth=Bearer t\x01\x01",
-		"n\x01auth=Bearer t\x01\x01", "n,a=x,y,\x01auth=Bearer t\x01\x01", "n,,\x01what\x01auth=Bearer t\x01\x01", "n,,\x01auth=Bearer " + strings.Repeat("t", maxBearer) + "\x01\x01",
+		"n\x01auth=Bearer t\x01\x01", "n,a=x,y,\x01auth=Bearer t\x01\x01", "n,,\x01what\x01auth=Bearer t\x01\x01",
+		"n,,\x01auth=Bearer " + strings.Repeat("t", maxBearer) + "\x01\x01",
 	} {
 		if token, as, err := ParseBearer([]byte(m)); token != "" || as != "" || !errors.Is(err, errBearer) {
 			t.Errorf("%.80q: %q, %q, %v", m, token, as, err)

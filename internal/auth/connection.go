@@ -15,7 +15,7 @@ type Connection struct {
 	// Certificate is the name in the client's certificate, which the listener has verified. It is
 	// empty if the client has presented none.
 	Certificate string
-	// User is the user logged in to the console. On other connections users log in by requests.
+	// User is the user logged in to the console. On other connections users authenticate by requests.
 	User string
 	// Local and Remote are the addresses of the two ends. Behind a load balancer, Remote is the
 	// balancer's.

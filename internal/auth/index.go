@@ -9,9 +9,9 @@ import (
 	"github.com/chronik-go/chronik/internal/base/cow"
 )
 
-// ACLs is a set of ACLs that never changes. It answers for one resource with a few lookups, however
-// many ACLs there are: one for the name, one for all names, and one for each length that a prefix
-// has. The nil set is empty.
+// ACLs is a set of ACLs that never changes. It finds those for one resource with a few lookups, however
+// many ACLs there are: one for the name, one for all names, and one for each length that a prefix has.
+// The nil set is empty.
 type ACLs struct {
 	n     int
 	rules cow.Map[Resource, rules]
@@ -35,13 +35,13 @@ type run struct {
 	by   map[Principal]grants
 }
 
-// grants holds the verdicts of a pattern's ACLs for one principal.
+// grants holds the operations that a pattern's ACLs allow and deny for one principal.
 type grants struct {
 	everywhere verdict
 	from       map[netip.Addr]verdict // for single hosts
 }
 
-// verdict holds the operations that ACLs allow, and those that they deny.
+// aclEffect holds the operations that ACLs allow, and those that they deny.
 type verdict struct {
 	allow, deny Operations
 }
@@ -258,7 +258,7 @@ func newRun(acls []ACL) *run {
 	return r
 }
 
-// of returns the verdict of the rules for a principal at a host.
+// of returns the combined effect of the rules for a principal at a host.
 func (r rules) of(p Principal, host netip.Addr) verdict {
 	var v verdict
 	for _, who := range [...]Principal{p, Everyone} {
@@ -274,8 +274,8 @@ func (r rules) of(p Principal, host netip.Addr) verdict {
 	return v
 }
 
-// find returns the verdict of all ACLs on a resource, and whether an ACL for any principal covers
-// it.
+// find returns the combined effect of all ACLs on a resource, and whether an ACL for any principal
+// covers it.
 func (s *ACLs) find(p Principal, host netip.Addr, kind ResourceType, name string) (v verdict, covered bool) {
 	s.each(kind, name, func(r rules) {
 		v, covered = v.and(r.of(p, host)), true

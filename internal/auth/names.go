@@ -134,7 +134,7 @@ func ParseOperation(s string) (Operation, error) {
 			return Operation(n), nil
 		}
 	}
-	return 0, fmt.Errorf("%q is no operation: use one of %s", s, strings.Join(operationNames[2:], ", "))
+	return 0, fmt.Errorf("%q is not a valid operation: use one of %s", s, strings.Join(operationNames[2:], ", "))
 }
 
 // Operations is a set of operations: operation n is bit n. Kafka answers with such sets (KIP-430).

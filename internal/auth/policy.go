@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Policy decides which operations clients may perform. It never changes, so that answers may be
-// kept for as long as the policy is in force.
+// Policy decides which operations clients may perform. It never changes, so that results may be cached
+// for as long as the policy is in force.
 type Policy struct {
 	ACLs *ACLs
 	// Super users may do everything.
@@ -14,7 +14,7 @@ type Policy struct {
 	// AllowUncovered opens the resources that no ACL covers to everyone, as far as openOperations
 	// says: Kafka's allow.everyone.if.no.acl.found.
 	AllowUncovered bool
-	// Trial says that refusals are logged and not carried out.
+	// Trial says that denials are logged but not enforced.
 	Trial bool
 }
 

@@ -42,7 +42,8 @@ func naiveOnAny(p *Policy, acls []ACL, who Principal, host netip.Addr, op Operat
 	}
 	var allow, deny []Resource
 	for _, a := range acls {
-		if a.Resource.Type == kind && (a.Host == "*" || netip.MustParseAddr(a.Host) == host) && (a.Principal == who || a.Principal == "User:*") && (a.Operation == op || a.Operation == All) {
+		if a.Resource.Type == kind && (a.Host == "*" || netip.MustParseAddr(a.Host) == host) &&
+			(a.Principal == who || a.Principal == "User:*") && (a.Operation == op || a.Operation == All) {
 			if a.Permission == Deny {
 				deny = append(deny, a.Resource)
 			} else {
@@ -209,7 +210,7 @@ func TestBadACLsAreRefusedWithAReason(t *testing.T) {
 		"invalid permission type unknown (0)":    func(a *ACL) { a.Permission = 0 },
 		"for example User:alice":                 func(a *ACL) { a.Principal = "alice" },
 		"an ACL is for one address, or for *":    func(a *ACL) { a.Host = "db.example.com" },
-		`"10.0.0.0/8" is no IP address`:          func(a *ACL) { a.Host = "10.0.0.0/8" },
+		`"10.0.0.0/8" is not an IP address`:      func(a *ACL) { a.Host = "10.0.0.0/8" },
 		"the principal has 2005 bytes, and the ": func(a *ACL) { a.Principal = User(strings.Repeat("x", 2000)) },
 	} {
 		a := good

@@ -226,7 +226,8 @@ func (s *SCRAM) last(message string) ([]byte, error) {
 		return nil, fmt.Errorf("%w: bad proof", errSCRAM)
 	}
 	fields := strings.Split(without, ",")
-	if len(fields) < 2 || fields[0] != "c="+base64.StdEncoding.EncodeToString([]byte(s.gs2)) || !slices.Contains(s.nonces[:], strings.TrimPrefix(fields[1], "r=")) {
+	if len(fields) < 2 || fields[0] != "c="+base64.StdEncoding.EncodeToString([]byte(s.gs2)) ||
+		!slices.Contains(s.nonces[:], strings.TrimPrefix(fields[1], "r=")) {
 		return nil, fmt.Errorf("%w: it does not belong to the first one", errSCRAM)
 	}
 	text := s.authText + without

@@ -1,7 +1,7 @@
 package auth
 
-// ServersTopic says whether a name is that of a topic that the server makes for itself. Its records
-// belong to all groups, transactions or subjects, whatever ACLs these have.
+// ServersTopic reports whether a topic is one that the server creates for itself. Such a topic holds
+// the data of all groups, transactions or subjects, regardless of their ACLs.
 func ServersTopic(name string) bool {
 	switch name {
 	case "__consumer_offsets", "__transaction_state", "_schemas":
@@ -11,9 +11,9 @@ func ServersTopic(name string) bool {
 }
 
 // openOperations returns what everyone may do under Policy.AllowUncovered to a resource that no ACL
-// covers. Kafka allows everything. Here an operation that reaches the data of other resources needs
-// an ACL, because it would pass the ACLs of these: Alter on the cluster restores any topic under a
-// new name, AlterConfigs sets the retention of all topics, and ClusterAction ends any transaction.
+// covers. Kafka allows everything. Here an operation that reaches the data of other resources needs an
+// ACL, because it would bypass their ACLs: Alter on the cluster restores any topic under a new name,
+// AlterConfigs sets the retention of all topics, and ClusterAction ends any transaction.
 func openOperations(kind ResourceType, name string) Operations {
 	switch {
 	case kind == Cluster:

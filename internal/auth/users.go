@@ -20,7 +20,7 @@ import (
 )
 
 // Credential checks a user's password without holding it (RFC 5802). An attacker with a stolen
-// credential can guess passwords, but can't log in with it.
+// credential can guess passwords, but can't authenticate with it.
 type Credential struct {
 	Salt                 []byte
 	StoredKey, ServerKey []byte
@@ -31,7 +31,7 @@ type Credential struct {
 func (c *Credential) Valid(m Mechanism) error {
 	switch {
 	case !m.Valid():
-		return fmt.Errorf("%s is no SCRAM mechanism", m)
+		return fmt.Errorf("%s is not a SCRAM mechanism", m)
 	case c.Iterations < MinIterations || c.Iterations > MaxIterations:
 		return fmt.Errorf("%d iterations: %d to %d are allowed", c.Iterations, MinIterations, MaxIterations)
 	case len(c.Salt) == 0 || len(c.Salt) > maxSalt:
@@ -114,21 +114,21 @@ func (u *Users) Succeeding(earlier *Users) *Users {
 	return &next
 }
 
-// EndedLogin is a login to the console that was ended before its time. It is remembered until Ends,
-// when it would have ended by itself, in seconds since 1970.
+// EndedLogin is a console session that was revoked before its expiry. It is remembered until Ends, its
+// original expiry in Unix seconds.
 type EndedLogin struct {
 	ID   string
 	Ends int64
 }
 
-// maxEnded bounds the ended logins that are remembered. The one that would end first is forgotten
+// maxEnded bounds the revoked sessions that are remembered. The one that expires first is dropped
 // first.
 const maxEnded = 10_000
 
-// Ended returns the logins that were ended before their time.
+// Ended returns the revoked console sessions.
 func (u *Users) Ended() []EndedLogin { return u.ended }
 
-// LoginEnded says whether a login was ended before its time.
+// LoginEnded reports whether a console session was revoked.
 func (u *Users) LoginEnded(l EndedLogin) bool {
 	_, ended := slices.BinarySearchFunc(u.ended, l, compareEnded)
 	return ended
@@ -138,7 +138,7 @@ func compareEnded(a, b EndedLogin) int {
 	return cmp.Or(cmp.Compare(a.Ends, b.Ends), strings.Compare(a.ID, b.ID))
 }
 
-// WithEnded returns the users after some logins were ended, at a time in seconds since 1970.
+// WithEnded returns a copy in which the given console sessions are revoked. now is in Unix seconds.
 func (u *Users) WithEnded(logins []EndedLogin, now int64) *Users {
 	if len(logins) == 0 {
 		return u
@@ -243,7 +243,7 @@ func (u *Users) With(secret []byte, changes ...UserChange) *Users {
 	return next
 }
 
-// form has the parts of a credential that a client sees when it begins to log in.
+// form has the parts of a credential that a client sees when it begins to authenticate.
 type form struct {
 	mechanism  Mechanism
 	iterations int
@@ -263,9 +263,9 @@ func formOf(m Mechanism, c *Credential) form {
 	return f
 }
 
-// decoy returns a credential that no password matches, so that a stranger can't find out the names
-// of users. It looks like the credential of a real user. A name always gets the same decoy, unless
-// users with another form of credential are added or removed.
+// decoy returns a credential that no password matches, so that an attacker can't enumerate user names.
+// It looks like the credential of a real user. A name always gets the same decoy, unless users with
+// another form of credential are added or removed.
 func (u *Users) decoy(name string, m Mechanism) *Credential {
 	var secret []byte
 	as := form{m, MinIterations, SaltBytes}

@@ -32,20 +32,31 @@ const StandardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthori
 // accessDefs returns these configs.
 func accessDefs() []*Def {
 	return []*Def{
-		{Name: AuthorizerMode, Type: String, NullDefault: true, OneOf: []string{AuthorizerOff, AuthorizerTrial, AuthorizerEnforce}, ForAll: true,
-			Doc: "Whether ACLs apply: with trial, requests that they refuse are logged and carried out, and with enforce they are refused. If unset, ACLs are enforced if " + AuthorizerClass + " is set."},
+		{Name: AuthorizerMode, Type: String, NullDefault: true, OneOf: []string{AuthorizerOff, AuthorizerTrial,
+			AuthorizerEnforce}, ForAll: true,
+			Doc: "The authorization mode. With enforce, requests that the ACLs do not allow are denied. " +
+				"With trial, they are logged but still allowed. If unset, ACLs are enforced if " + AuthorizerClass +
+				" is set."},
 		{Name: AuthorizerClass, Type: String, ReadOnly: true, check: knownAuthorizer,
-			Doc: "With " + StandardAuthorizer + " ACLs are enforced, unless " + AuthorizerMode + " says otherwise. Other classes can't be loaded."},
+			Doc: "Set this to " + StandardAuthorizer + " to enforce ACLs. " + AuthorizerMode +
+				" takes precedence. Custom authorizers are not supported."},
 		{Name: SuperUsers, Type: String, NullDefault: true, ForAll: true, check: principals,
-			Doc: "The users that may do everything. Those that a node was started with are super users on that node in any case."},
+			Doc: "The principals that bypass all ACLs. Those in a node's static configuration always remain super " +
+				"users on that node."},
 		{Name: AllowWithoutACL, Type: Boolean, Default: "false", ForAll: true,
-			Doc: "Whether everyone may use a resource that no ACL covers. The first ACL on a resource then locks out all users that it does not name. Changes of the cluster, and the server's own topics, always need an ACL."},
+			Doc: "Whether to allow access to resources that have no ACL. The first ACL on a resource then denies " +
+				"access to all users that it does not name. Cluster changes and internal topics always require an ACL."},
 		{Name: NodePorts, Type: List, NullDefault: true, ReadOnly: true,
-			Doc: "The ports of the node, with their names, addresses, clients and use of TLS. It follows from the node's flags, and can't be set."},
-		{Name: SASLMechanisms, Type: List, Default: "SCRAM-SHA-256,SCRAM-SHA-512,PLAIN," + OAuthBearer, OneOf: []string{"SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", OAuthBearer},
-			Doc: "How clients may log in on SASL listeners. PLAIN and " + OAuthBearer + " expose the password or the token to eavesdroppers, so without TLS they work only if this config is set and names them. " + OAuthBearer + " needs " + OAuthKeys + "."},
+			Doc: "The node's ports, each with its name, address, access level and TLS status. It is derived from the " +
+				"node's flags, and can't be set."},
+		{Name: SASLMechanisms, Type: List, Default: "SCRAM-SHA-256,SCRAM-SHA-512,PLAIN," + OAuthBearer,
+			OneOf: []string{"SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", OAuthBearer},
+			Doc: "The authentication mechanisms enabled on SASL listeners. PLAIN and " + OAuthBearer +
+				" send credentials in cleartext, so without TLS they are enabled only if you list them here " +
+				"explicitly. " + OAuthBearer + " requires " + OAuthKeys + "."},
 		{Name: MaxReauthenticated, Type: Long, Default: "0", Min: 0, Max: math.MaxInt64, ReadOnly: true,
-			Doc: "How long a client may use a connection before it has to log in again, in milliseconds. 0 means without limit. Some clients need at least 30000 to log in again in time."},
+			Doc: "The maximum session lifetime before a client must re-authenticate, in milliseconds. " +
+				"0 means no limit. Some clients need at least 30000 to re-authenticate in time."},
 	}
 }
 

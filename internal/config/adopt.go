@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// adopt sets the settings that Kafka's broker configs stand for, unless they were given themselves.
-// Information for the operator goes into notes, and errors that must keep the node from starting go
-// into problems. hostname is os.Hostname.
+// adopt maps Kafka's broker configs to the equivalent node settings, unless those were set explicitly.
+// It adds warnings for the operator to notes, and errors that prevent startup to problems. hostname is
+// os.Hostname.
 func (n *Node) adopt(hostname func() (string, error)) {
 	n.adoptListeners(hostname)
 	n.takeName("log.dirs", "log.dir")
@@ -76,11 +76,12 @@ func (n *Node) Notes() []string {
 }
 
 // requirePeers refuses to start a node without --peers if Kafka's configs say that it forms a
-// cluster with others: each node would found a cluster of its own.
+// cluster with others: each node would bootstrap a cluster of its own.
 func (n *Node) requirePeers() {
 	for _, name := range []string{"controller.quorum.voters", "controller.quorum.bootstrap.servers"} {
 		if others := SplitList(n.Kafka[name]); len(others) > 1 && len(n.Peers) == 0 {
-			n.problem("peers", "missing: %s names %d nodes, but without --peers this node would form a cluster of its own. Give every node the same --peers 1@host:port,2@host:port,…, and its own --raft-addr",
+			n.problem("peers", "missing: %s names %d nodes, but without --peers this node would form a cluster of its "+
+				"own. Give every node the same --peers 1@host:port,2@host:port,…, and its own --raft-addr",
 				name, len(others))
 			return
 		}
@@ -187,10 +188,11 @@ func (n *Node) adoptAs(flag, value, from string) {
 	n.apply(settingNamed(flag), value, from)
 }
 
-// refusedProtocol says why a listener in a file of Kafka's is not taken.
+// refusedProtocol explains why a secured listener in Kafka's configs is rejected.
 func refusedProtocol(protocol string) string {
 	if protocol == string(SSL) {
-		return "asks for SSL, and Kafka's settings do not say where Chronik finds its certificates: remove the listener there, and give it with --kafka-addr ssl://host:port and --certs-dir"
+		return "asks for SSL, and Kafka's settings do not say where Chronik finds its certificates: " +
+			"remove the listener there, and give it with --kafka-addr ssl://host:port and --certs-dir"
 	}
 	return "asks for " + protocol + ", and Kafka's settings do not define the users: remove the listener there, and give it with --kafka-addr " +
 		strings.ToLower(protocol) + "://host:port and --bootstrap-user-file"

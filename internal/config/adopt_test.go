@@ -55,7 +55,8 @@ log.retention.check.interval.ms=300000
 
 func TestKafkasOwnFileIsTaken(t *testing.T) {
 	for name, file := range map[string]string{
-		"as it comes": kraft, "Windows": strings.ReplaceAll(kraft, "\n", "\r\n"), "with a byte-order mark": "\ufeff" + kraft, "with blanks": strings.ReplaceAll(kraft, "=", " = "),
+		"as it comes": kraft, "Windows": strings.ReplaceAll(kraft, "\n", "\r\n"), "with a byte-order mark": "\ufeff" +
+			kraft, "with blanks": strings.ReplaceAll(kraft, "=", " = "),
 		"with colons": strings.ReplaceAll(kraft, "=", ": "), "of old Macs": strings.ReplaceAll(kraft, "\n", "\r"),
 	} {
 		n := loadProperties(t, file, "--data-dir", "/data")
@@ -64,7 +65,8 @@ func TestKafkasOwnFileIsTaken(t *testing.T) {
 			continue
 		}
 		host, port := n.Listeners()[0].Host, n.Listeners()[0].Port
-		if n.ID() != 1 || n.Listeners()[0].Addr != ":9092" || host != "localhost" || port != 9092 || n.NumPartitions != 4 || n.DataDir != "/data" || n.Kafka["log.retention.hours"] != "100" {
+		if n.ID() != 1 || n.Listeners()[0].Addr != ":9092" || host != "localhost" || port != 9092 ||
+			n.NumPartitions != 4 || n.DataDir != "/data" || n.Kafka["log.retention.hours"] != "100" {
 			t.Errorf("%s: id %d, listens on %s, tells %s:%d, %+v", name, n.ID(), n.Listeners()[0].Addr, host, port, n)
 		}
 		if len(n.Notes()) != 3 { // of log.dirs, and of the two addresses of the controller
@@ -93,7 +95,8 @@ func TestNodeIDZeroYieldsToAnotherID(t *testing.T) {
 
 func TestAnEmptyBooleanIsAnError(t *testing.T) {
 	for _, name := range []string{"auto.create.topics.enable", "log.cleaner.enable"} {
-		if err := loadProperties(t, name+"= \n").Validate(); err == nil || !strings.Contains(err.Error(), name) || !strings.Contains(err.Error(), "true or false") {
+		if err := loadProperties(t, name+"= \n").Validate(); err == nil || !strings.Contains(err.Error(), name) ||
+			!strings.Contains(err.Error(), "true or false") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -108,7 +111,8 @@ func TestOldAndForeignNamesDoNotKeepANodeFromStarting(t *testing.T) {
 	if n.ID() != 2 || n.DataDir != "/a" || n.Limits.IdleTimeout < 1000*time.Hour || n.Limits.MaxConnectionsPerAddr != defaultMaxConnectionsPerAddr {
 		t.Errorf("%+v", n)
 	}
-	if said := strings.Join(n.Notes(), "\n"); !strings.Contains(said, "confluent.license") || !strings.Contains(said, "only the first") || strings.Contains(said, "hunter2") {
+	if said := strings.Join(n.Notes(), "\n"); !strings.Contains(said, "confluent.license") || !strings.Contains(said,
+		"only the first") || strings.Contains(said, "hunter2") {
 		t.Errorf("it says %s", said)
 	}
 	if got := (Layers{Static: n.Static()}).Topic(nil).Int("retention.ms"); got != -1 {
@@ -126,14 +130,17 @@ func TestOldAndForeignNamesDoNotKeepANodeFromStarting(t *testing.T) {
 func TestSecurityThatIsNotThereStopsTheStart(t *testing.T) {
 	const jaas = `org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="hunter2";`
 	for _, setting := range []string{
-		"listeners=SASL_SSL://:9093", "listeners=PLAINTEXT://:9092,SSL://:9093", "listeners=OUTSIDE://:9092\nlistener.security.protocol.map=OUTSIDE:SASL_PLAINTEXT",
+		"listeners=SASL_SSL://:9093", "listeners=PLAINTEXT://:9092,SSL://:9093",
+		"listeners=OUTSIDE://:9092\nlistener.security.protocol.map=OUTSIDE:SASL_PLAINTEXT",
 		"listeners=PLAINTEXT://:9092,CONTROLLER://:9093\ncontroller.listener.names=CONTROLLER\nlistener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT",
 		"ssl.keystore.password=hunter2", "ssl.client.auth=required", "sasl.jaas.config=" + jaas,
-		"listener.name.outside.plain.sasl.jaas.config=" + jaas, "sasl.oauthbearer.allow.unverified.issuer=true", "security.inter.broker.protocol=SSL", "delegation.token.secret.key=hunter2",
+		"listener.name.outside.plain.sasl.jaas.config=" + jaas, "sasl.oauthbearer.allow.unverified.issuer=true",
+		"security.inter.broker.protocol=SSL", "delegation.token.secret.key=hunter2",
 	} {
 		n := loadProperties(t, setting+"\n", "--advertised-kafka-addr=h:9092")
 		err := n.Validate()
-		if err == nil || !strings.Contains(err.Error(), "--bootstrap-user-file") && !strings.Contains(err.Error(), "--certs-dir") || strings.Contains(err.Error(), "hunter2") {
+		if err == nil || !strings.Contains(err.Error(), "--bootstrap-user-file") && !strings.Contains(err.Error(),
+			"--certs-dir") || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: %v", setting, err)
 		}
 		if strings.HasPrefix(setting, "listeners") {
@@ -163,7 +170,8 @@ func TestListeners(t *testing.T) {
 	}{
 		{"listeners=PLAINTEXT://127.0.0.1:9095", "127.0.0.1:9095", "127.0.0.1:9095", 0},
 		{"advertised.listeners=PLAINTEXT://b1:9092", ":9092", "b1:9092", 0},
-		{"listeners=IN://:29092,OUT://:9092\nadvertised.listeners=IN://kafka:29092,OUT://localhost:9092\nlistener.security.protocol.map=IN:PLAINTEXT,OUT:PLAINTEXT", ":29092", "kafka:29092", 1},
+		{"listeners=IN://:29092,OUT://:9092\nadvertised.listeners=IN://kafka:29092,OUT://localhost:9092\n" +
+			"listener.security.protocol.map=IN:PLAINTEXT,OUT:PLAINTEXT", ":29092", "kafka:29092", 1},
 		{"listeners=PLAINTEXT://[::1]:9092", "[::1]:9092", "[::1]:9092", 0},
 		{"num.io.threads=3", "localhost:9092", "", 0},
 	} {

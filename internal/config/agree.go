@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// AccessConfigs are the broker configs that decide which clients a node admits, and with which
-// permissions. If nodes differ in them, a client fails or succeeds by the node that it reaches.
+// AccessConfigs are the broker configs for authentication and authorization. If they differ between
+// nodes, a client's access depends on which node it connects to.
 var AccessConfigs = []string{AuthorizerMode, AllowWithoutACL, SASLMechanisms, OAuthIssuer, OAuthAudience, OAuthUserClaim}
 
 // SharedConfigs returns the other broker configs that should be the same on all nodes. If they

@@ -26,7 +26,7 @@ type Op struct {
 }
 
 // AlterTopic applies ops to the configs set on a topic and returns the result, which is valid, as a
-// new map. Appending and subtracting start from the value in force, as in Kafka. The error matches
+// new map. Appending and subtracting start from the effective value, as in Kafka. The error matches
 // ErrNullValue (a bad request), or ErrUnknownName or ErrInvalidValue (a bad config).
 func AlterTopic(set map[string]string, ops []Op, l Layers) (map[string]string, error) {
 	next, err := alter(Topics, set, ops, func(d *Def) string { return l.entry(d, set).Value })
@@ -37,7 +37,7 @@ func AlterTopic(set map[string]string, ops []Op, l Layers) (map[string]string, e
 }
 
 // AlterBroker applies ops to the configs set at run time on a broker or for all brokers, as
-// AlterTopic does. base has the values in force of lists. The error may also match ErrReadOnly.
+// AlterTopic does. base has the effective values of lists. The error may also match ErrReadOnly.
 func AlterBroker(set map[string]string, ops []Op, base Layers) (map[string]string, error) {
 	next, err := alter(Brokers, set, ops, func(d *Def) string { return base.entry(d, nil).Value })
 	if err != nil {

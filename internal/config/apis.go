@@ -17,7 +17,7 @@ const (
 	HTTPConnections = 4096
 )
 
-// API holds the settings of an address that serves programs over HTTP.
+// API holds the settings of an HTTP API's listener.
 type API struct {
 	// Addr is the host:port. If empty, this node does not serve the API.
 	Addr string
@@ -25,8 +25,8 @@ type API struct {
 	Access string
 }
 
-// For returns the value of Access in force on a node. Without a setting, the API needs no login if
-// its clients can also reach a Kafka listener that needs none.
+// For returns the effective value of Access. By default, the API requires no authentication if its
+// clients can also reach an unauthenticated Kafka listener.
 func (a API) For(n *Node) string {
 	open := func(l Listener) bool {
 		listener, _, _ := splitAddr(l.Addr)
@@ -43,8 +43,8 @@ func (a API) For(n *Node) string {
 	return ForUsers
 }
 
-// AsConsole returns settings whose ConsoleTakes and ConsoleTakesTokens say which proofs open the API.
-// Both follow the same rule.
+// AsConsole returns settings whose ConsoleTakes and ConsoleTakesTokens report which credentials the
+// API accepts. The API and the console follow the same rule.
 func (a API) AsConsole(n *Node) *Node {
 	as := *n
 	as.AdminAddr, as.ConsoleAccess = a.Addr, a.Access
@@ -62,7 +62,7 @@ func (v *validator) api(a API, port, title string) {
 	case !slices.Contains([]string{"", ForEveryone, ForUsers}, a.Access):
 		v.bad(port+"-access", "%s is not everyone or users", clip(a.Access))
 	case a.For(v.n) == ForUsers && v.n.CertsDir == "" && !loopback(host):
-		v.bad("certs-dir", "missing: %s asks for logins, and passwords are not accepted without TLS "+
-			"(chronik cert makes certificates; --%s-access everyone does without logins)", title, port)
+		v.bad("certs-dir", "missing: %s requires authentication, and passwords are not accepted without TLS "+
+			"(chronik cert creates certificates; --%s-access everyone disables authentication)", title, port)
 	}
 }

@@ -10,11 +10,10 @@ import (
 	"time"
 )
 
-// This file has the configs for which Kafka takes numbers that Chronik can't obey. Files and
-// programs made for Kafka set such numbers, so they are accepted, and the nearest number that
-// Chronik obeys is in force.
+// This file handles the configs for which Kafka allows a wider range than Chronik supports. Existing
+// files and tools use such values, so they are accepted and clamped to the supported range.
 
-// widened names these configs. Their definitions give the numbers that are obeyed.
+// widened names these configs. Their definitions give the supported range.
 var widened = []string{
 	"max.message.bytes", "message.max.bytes", CleanerRate,
 	"num.partitions", "default.replication.factor", "socket.request.max.bytes", "connections.max.idle.ms",
@@ -24,7 +23,7 @@ var widened = []string{
 	MaxReauthenticated, OAuthSkew, OAuthRefresh, OAuthBackoff, OAuthMaxBackoff,
 }
 
-// bounds are the least and the most number, both inclusive.
+// bounds are an inclusive minimum and maximum.
 type bounds struct{ least, most float64 }
 
 // widen makes the configs in widened accept all numbers that Kafka accepts.
@@ -39,8 +38,8 @@ func widen(t *Table) *Table {
 	return t
 }
 
-// InForce returns the value that counts if the config is set to this one. It differs only for a
-// valid number that Chronik can't obey.
+// InForce returns the effective value if the config is set to value. The two differ only for a valid
+// number outside the supported range.
 func (d *Def) InForce(value string) string {
 	if d.obeyed == nil {
 		return value
@@ -55,7 +54,7 @@ func (d *Def) InForce(value string) string {
 	return number(d.obeyed.least)
 }
 
-// InForce returns a copy of set with each value replaced by the one that counts.
+// InForce returns a copy of set with the effective values.
 func (t *Table) InForce(set map[string]string) map[string]string {
 	out := maps.Clone(set)
 	for name, value := range set {
@@ -66,8 +65,8 @@ func (t *Table) InForce(set map[string]string) map[string]string {
 	return out
 }
 
-// shortSession is the connections.max.reauth.ms below which clients may fail to log in again in
-// time. kafkajs begins ten seconds before the end.
+// shortSession is the connections.max.reauth.ms below which clients may fail to re-authenticate in
+// time. kafkajs starts ten seconds before the session expires.
 const shortSession = 30_000
 
 // Caveat returns a warning if a valid value does not have the effect that its user expects,
@@ -87,7 +86,7 @@ func (t *Table) Caveat(name, value string) string {
 	case used != value:
 		return fmt.Sprintf("%s=%d counts as %s, the nearest value that Chronik supports", name, n, used)
 	case name == MaxReauthenticated && n > 0 && n < shortSession:
-		return fmt.Sprintf("%s=%d is in force, but some clients need at least %d to log in again in time", name, n, shortSession)
+		return fmt.Sprintf("%s=%d is in force, but some clients need at least %d to re-authenticate in time", name, n, shortSession)
 	case d.lenient() && !d.Inert && n < 0:
 		return fmt.Sprintf("%s=%d is not used, because it is negative", name, n)
 	}
@@ -110,9 +109,9 @@ func asFlagValue(name, value string) (used, caveat string) {
 	return used + "ms", caveat
 }
 
-// yieldKafkaLimits gives up the limits that were set by Kafka's names if the node fits into the
-// machine only without them. Kafka sets nothing aside for these limits, so its files often have
-// generous ones. Fit then reduces them like the defaults.
+// yieldKafkaLimits discards the limits that were set through Kafka's configs if the machine's
+// resources suffice only without them. Kafka reserves nothing for these limits, so its files often set
+// them high. Fit then reduces them like the defaults.
 func yieldKafkaLimits(n *Node, m Machine) {
 	const requests, connections = "max-request-bytes", "max-connections"
 	for _, flags := range [][]string{nil, {requests}, {connections}, {requests, connections}} {

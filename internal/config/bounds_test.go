@@ -35,7 +35,8 @@ func TestKafkasLimitsYieldToASmallMachine(t *testing.T) {
 	for m, reduced := range map[Machine]int{{64 << 30, 1 << 20}: 0, {64 << 30, 4096}: 1, {256 << 20, 4096}: 2} {
 		n := loadProperties(t, file)
 		n.Fit(m)
-		if notes := said(t, n); len(n.Notes()) != reduced || (n.Limits.MaxFrameBytes == 500000000) != (reduced < 2) || (n.Limits.MaxConnections == 100000) != (reduced < 1) {
+		if notes := said(t, n); len(n.Notes()) != reduced || (n.Limits.MaxFrameBytes == 500000000) != (reduced < 2) ||
+			(n.Limits.MaxConnections == 100000) != (reduced < 1) {
 			t.Errorf("%+v: %+v, %q", m, n.Limits, notes)
 		}
 	}

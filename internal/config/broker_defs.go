@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Broker configs that Kafka does not have: how fast and how often the node reads back its stored
-// data, to find damage.
+// Broker configs that Kafka does not have: the rate and interval of background scrubbing, which
+// detects corruption in stored data.
 const (
 	ScrubRate     = "log.scrub.bytes.per.second"
 	ScrubInterval = "log.scrub.interval.ms"
@@ -111,8 +111,8 @@ func brokerDefs() []*Def {
 	return defs
 }
 
-// lenient says whether a broker config accepts all that Kafka accepts, because it has no effect, or
-// had none in an earlier release. A value that the topic config refuses is passed over.
+// lenient reports whether a broker config accepts every value that Kafka accepts, because it has no
+// effect, or had none in an earlier release. A value that is invalid for the topic config is ignored.
 func (d *Def) lenient() bool { return d.Inert || strings.HasPrefix(d.Name, "log.flush.") }
 
 // unlimitedOrSome refuses a retention of 0, which deletes all records at once: a topic may have it,
@@ -142,57 +142,110 @@ func brokerOwnDefs() []*Def {
 	return []*Def{
 		null(ro("node.id", Int, "", "This node's id in the cluster (--node-id).")),
 		ro("broker.id", Int, "-1", "The older name of node.id."),
-		null(ro("broker.rack", String, "", "The rack or zone of this node; the replicas of a partition are spread over racks (--rack).")),
-		null(ro("listeners", List, "", "The address on which the node listens for Kafka clients (--kafka-addr).")),
-		null(ro("advertised.listeners", List, "", "The address that clients are told to connect to (--advertised-kafka-addr).")),
-		ro("log.dir", List, "./data", "The directory that holds the node's data (--data-dir)."),
-		ro("log.dirs", List, "./data", "The directory that holds the node's data (--data-dir)."),
-		ranged(ro("num.partitions", Int, "1", "The number of partitions of a topic that is created without one (--num-partitions)."), 1, MaxPartitionsPerTopic),
-		ranged(ro("default.replication.factor", Int, "0", "The replication factor of a topic that is created without one (--replication-factor). 0 means three, or one replica on each node if there are fewer nodes."), 0, math.MaxInt16),
-		ro("auto.create.topics.enable", Boolean, "true", "Whether a topic is created when a client asks for one that does not exist (--auto-create-topics)."),
+		null(ro("broker.rack", String, "", "The rack or availability zone of this node, for rack-aware replica placement (--rack).")),
+		null(ro("listeners", List, "", "The listen address for Kafka clients (--kafka-addr).")),
+		null(ro("advertised.listeners", List, "", "The address advertised to clients (--advertised-kafka-addr).")),
+		ro("log.dir", List, "./data", "The node's data directory (--data-dir)."),
+		ro("log.dirs", List, "./data", "The node's data directory (--data-dir)."),
+		ranged(ro("num.partitions", Int, "1", "The default partition count for new topics (--num-partitions)."), 1,
+			MaxPartitionsPerTopic),
+		ranged(ro("default.replication.factor", Int, "0", "The default replication factor for new topics "+
+			"(--replication-factor). 0 means three, or one replica on each node if there are fewer nodes."), 0, math.MaxInt16),
+		ro("auto.create.topics.enable", Boolean, "true",
+			"Whether to create a missing topic automatically when a client requests it (--auto-create-topics)."),
 		ro("delete.topic.enable", Boolean, "true", "Whether topics may be deleted."),
-		ranged(ro("offsets.topic.num.partitions", Int, "50", "The number of partitions of __consumer_offsets, over which consumer groups are spread. It takes effect when the first group creates the topic, and can't change afterwards."), 1, MaxPartitionsPerTopic),
-		ranged(ro("offsets.topic.replication.factor", Short, "3", "The replication factor of __consumer_offsets, or one replica on each node if there are fewer nodes."), 1, math.MaxInt16),
+		ranged(ro("offsets.topic.num.partitions", Int, "50", "The partition count of __consumer_offsets, across which "+
+			"consumer groups are distributed. It applies when the first group creates the topic, and can't be "+
+			"changed afterwards."), 1, MaxPartitionsPerTopic),
+		ranged(ro("offsets.topic.replication.factor", Short, "3",
+			"The replication factor of __consumer_offsets, capped at the number of nodes."), 1, math.MaxInt16),
 		ranged(ro("offsets.topic.segment.bytes", Int, "104857600", "The segment.bytes of __consumer_offsets."), 1<<20, maxInt),
-		ranged(ro("offsets.retention.minutes", Int, "10080", "How long the offsets of a group without members are kept, in minutes."), 1, maxInt),
-		ranged(ro("offsets.retention.check.interval.ms", Long, "600000", "How often the coordinator of groups looks for expired offsets, in milliseconds."), 1, maxLong),
-		ranged(ro("offset.metadata.max.bytes", Int, "4096", "The largest metadata that a client may store with a committed offset, in bytes."), 0, maxInt),
-		ranged(ro("group.min.session.timeout.ms", Int, "6000", "The shortest session timeout that a group member may ask for, in milliseconds."), 0, maxInt),
-		ranged(ro("group.max.session.timeout.ms", Int, "1800000", "The longest session timeout that a group member may ask for, in milliseconds."), 0, maxInt),
-		ranged(ro("group.initial.rebalance.delay.ms", Int, "3000", "How long the first members of an empty group wait for others to join, in milliseconds."), 0, maxInt),
-		ranged(ro("group.max.size", Int, "2147483647", "The most members that a group of the classic protocol may have."), 1, maxInt),
-		ranged(ro("group.consumer.session.timeout.ms", Int, "45000", "How long a member of a consumer group may be silent before its partitions go to other members, in milliseconds."), 1, maxInt),
-		ranged(ro("group.consumer.heartbeat.interval.ms", Int, "5000", "How often the members of consumer groups are told to send heartbeats, in milliseconds."), 1, maxInt),
-		ranged(ro("group.consumer.max.size", Int, "2147483647", "The most members that a group of the consumer protocol (KIP-848) may have."), 1, maxInt),
-		anyCase(among(ro("group.consumer.migration.policy", String, "bidirectional", "Which way a group with live members may change its protocol: from classic to consumer (upgrade), back (downgrade), both ways (bidirectional) or neither (disabled)."), "disabled", "upgrade", "downgrade", "bidirectional")),
-		among(ro("group.consumer.assignors", List, "uniform,range", "The assignors that members of consumer groups may ask for. The first one is the default."), "uniform", "range"),
-		ranged(ro("transaction.state.log.num.partitions", Int, "50", "The number of partitions of __transaction_state, over which transactional ids are spread. It takes effect when the first transactional producer creates the topic, and can't change afterwards."), 1, MaxPartitionsPerTopic),
-		ranged(ro("transaction.state.log.replication.factor", Short, "3", "The replication factor of __transaction_state, or one replica on each node if there are fewer nodes."), 1, math.MaxInt16),
-		ranged(ro("transaction.state.log.segment.bytes", Int, "104857600", "The segment.bytes of __transaction_state."), 1<<20, maxInt),
-		ranged(ro("transaction.max.timeout.ms", Int, "900000", "The longest time that a producer may give its transactions, in milliseconds. Readers of committed records wait for the end of a transaction."), 1, maxInt),
-		ranged(ro("transactional.id.expiration.ms", Int, "604800000", "How long a transactional id is remembered after its last transaction, in milliseconds."), 1, maxInt),
-		ranged(ro("transaction.remove.expired.transaction.cleanup.interval.ms", Int, "3600000", "How often the coordinator looks for expired transactional ids, in milliseconds."), 1, maxInt),
-		ranged(ro("socket.request.max.bytes", Int, strconv.Itoa(defaultMaxFrameBytes), "The largest request, in bytes (--max-request-bytes)."), leastRequestBytes, mostRequestBytes),
-		ranged(ro("max.connections", Int, strconv.Itoa(defaultMaxConnections), "The most connections of Kafka clients at a time (--max-connections)."), 1, maxInt),
-		ranged(ro("max.connections.per.ip", Int, strconv.Itoa(defaultMaxConnectionsPerAddr), "The most connections of Kafka clients from one IP address (--max-connections-per-addr)."), 1, maxInt),
-		null(among(ro(ReplicaSelector, String, "", "Which replica consumers read from. With "+RackAwareSelector+" the leader sends a consumer that names its rack (client.rack) to an up-to-date replica in that rack; otherwise all consumers read from the leader."), RackAwareSelector, LeaderSelector)),
-		dynamic(ranged(ro(ScrubRate, Long, "8388608", "How many bytes a second the node reads back from its disk in the background, to find damage while other replicas still have intact copies. 0 turns this off."), 0, maxLong)),
-		dynamic(ranged(ro(ScrubInterval, Long, "3600000", "The shortest time between the starts of two passes that read back everything on the disk, in milliseconds."), 0, maxLong)),
-		dynamic(ranged(ro(ProducerExpiry, Int, "86400000", "How long a partition remembers an idempotent producer after its last batch, in milliseconds, so that a batch that is sent again is not stored twice. It should be longer than the delivery.timeout.ms of the clients."), 1, maxInt)),
-		unlisted(ranged(ro(ProducerExpiryCheck, Int, "600000", "How often partitions look for idempotent producers to forget, in milliseconds."), 1, maxInt)),
-		ranged(ro(RetentionCheck, Long, "60000", "How often partitions look for records that retention.ms and retention.bytes remove, in milliseconds. Less than a second counts as a second."), 1, maxLong),
-		ro("log.cleaner.enable", Boolean, "true", "Whether this node compacts logs. Without compaction, topics with cleanup.policy=compact grow without limit."),
+		ranged(ro("offsets.retention.minutes", Int, "10080",
+			"How long the committed offsets of an empty group are retained, in minutes."), 1, maxInt),
+		ranged(ro("offsets.retention.check.interval.ms", Long, "600000",
+			"How often the group coordinator checks for expired offsets, in milliseconds."), 1, maxLong),
+		ranged(ro("offset.metadata.max.bytes", Int, "4096",
+			"The maximum size of the metadata in an offset commit, in bytes."), 0, maxInt),
+		ranged(ro("group.min.session.timeout.ms", Int, "6000",
+			"The minimum session timeout that a group member may request, in milliseconds."), 0, maxInt),
+		ranged(ro("group.max.session.timeout.ms", Int, "1800000",
+			"The maximum session timeout that a group member may request, in milliseconds."), 0, maxInt),
+		ranged(ro("group.initial.rebalance.delay.ms", Int, "3000", "How long the coordinator delays an empty group's "+
+			"first rebalance so that more members can join, in milliseconds."), 0, maxInt),
+		ranged(ro("group.max.size", Int, "2147483647",
+			"The maximum number of members in a group that uses the classic protocol."), 1, maxInt),
+		ranged(ro("group.consumer.session.timeout.ms", Int, "45000", "How long a consumer group member may go without "+
+			"a heartbeat before its partitions are reassigned, in milliseconds."), 1, maxInt),
+		ranged(ro("group.consumer.heartbeat.interval.ms", Int, "5000",
+			"The heartbeat interval for consumer group members, in milliseconds."), 1, maxInt),
+		ranged(ro("group.consumer.max.size", Int, "2147483647",
+			"The maximum number of members in a group that uses the consumer protocol (KIP-848)."), 1, maxInt),
+		anyCase(among(ro("group.consumer.migration.policy", String, "bidirectional",
+			"Which online protocol migrations a group may make: classic to consumer (upgrade), consumer to classic "+
+				"(downgrade), both (bidirectional) or neither (disabled)."), "disabled", "upgrade", "downgrade", "bidirectional")),
+		among(ro("group.consumer.assignors", List, "uniform,range",
+			"The server-side assignors available to consumer groups. The first one is the default."), "uniform", "range"),
+		ranged(ro("transaction.state.log.num.partitions", Int, "50", "The partition count of __transaction_state, "+
+			"across which transactional ids are distributed. It applies when the first transactional producer creates "+
+			"the topic, and can't be changed afterwards."), 1, MaxPartitionsPerTopic),
+		ranged(ro("transaction.state.log.replication.factor", Short, "3",
+			"The replication factor of __transaction_state, capped at the number of nodes."), 1, math.MaxInt16),
+		ranged(ro("transaction.state.log.segment.bytes", Int, "104857600", "The segment.bytes of __transaction_state."),
+			1<<20, maxInt),
+		ranged(ro("transaction.max.timeout.ms", Int, "900000", "The maximum transaction timeout that a producer may "+
+			"request, in milliseconds. An open transaction blocks read_committed consumers until it ends."), 1, maxInt),
+		ranged(ro("transactional.id.expiration.ms", Int, "604800000",
+			"How long after its last transaction a transactional id expires, in milliseconds."), 1, maxInt),
+		ranged(ro("transaction.remove.expired.transaction.cleanup.interval.ms", Int, "3600000",
+			"How often the transaction coordinator checks for expired transactional ids, in milliseconds."), 1, maxInt),
+		ranged(ro("socket.request.max.bytes", Int, strconv.Itoa(defaultMaxFrameBytes),
+			"The maximum request size, in bytes (--max-request-bytes)."), leastRequestBytes, mostRequestBytes),
+		ranged(ro("max.connections", Int, strconv.Itoa(defaultMaxConnections),
+			"The maximum number of Kafka client connections (--max-connections)."), 1, maxInt),
+		ranged(ro("max.connections.per.ip", Int, strconv.Itoa(defaultMaxConnectionsPerAddr),
+			"The maximum number of Kafka client connections per IP address (--max-connections-per-addr)."), 1, maxInt),
+		null(among(ro(ReplicaSelector, String, "", "Controls follower fetching. With "+RackAwareSelector+
+			", the leader redirects a consumer that sets client.rack to an up-to-date replica in that rack; "+
+			"otherwise all consumers read from the leader."), RackAwareSelector, LeaderSelector)),
+		dynamic(ranged(ro(ScrubRate, Long, "8388608", "The read rate of background scrubbing, in bytes per second. "+
+			"Scrubbing detects disk corruption while other replicas still have intact copies. 0 disables it."), 0, maxLong)),
+		dynamic(ranged(ro(ScrubInterval, Long, "3600000",
+			"The minimum interval between the starts of two full scrubs of the disk, in milliseconds."), 0, maxLong)),
+		dynamic(ranged(ro(ProducerExpiry, Int, "86400000", "How long a partition retains an idempotent producer's "+
+			"state after its last batch, in milliseconds. The state deduplicates retries, so this should exceed the "+
+			"clients' delivery.timeout.ms."), 1, maxInt)),
+		unlisted(ranged(ro(ProducerExpiryCheck, Int, "600000",
+			"How often partitions check for expired producer ids, in milliseconds."), 1, maxInt)),
+		ranged(ro(RetentionCheck, Long, "60000", "How often retention.ms and retention.bytes are enforced, in "+
+			"milliseconds. Values below one second are rounded up to it."), 1, maxLong),
+		ro("log.cleaner.enable", Boolean, "true", "Whether this node compacts logs. Without compaction, topics with "+
+			"cleanup.policy=compact grow without limit."),
 		inert(ranged(ro("log.cleaner.threads", Int, "1", "Without effect: a node compacts one log at a time."), 0, maxInt)),
-		dynamic(ranged(ro(CleanerRate, Double, "1.7976931348623157E308", "How many bytes a second compaction reads and writes on this node in all. A negative number sets no limit."), 0, math.MaxFloat64)),
-		dynamic(ranged(ro(CleanerMapBytes, Long, strconv.Itoa(DefaultCleanerMemory), "The memory for keys during a compaction, in bytes. A key takes up to 32 bytes; a log with more keys takes several passes. The default is lower if --memory-limit requires it."), 1<<10, maxLong)),
-		dynamic(ranged(ro(CleanerStepBytes, Int, "524288", "About how many bytes compaction reads or writes before it checks again that it keeps to log.cleaner.io.max.bytes.per.second."), 0, maxInt)),
-		inert(ranged(ro("log.cleaner.io.buffer.load.factor", Double, "0.9", "Without effect: the memory for keys is filled to three quarters."), 0, 1)),
-		dynamic(ranged(ro(CleanerBackoff, Long, "15000", "How long compaction pauses when there is nothing to compact, in milliseconds."), 0, maxLong)),
+		dynamic(ranged(ro(CleanerRate, Double, "1.7976931348623157E308",
+			"The limit on this node's total compaction I/O (reads and writes), in bytes per second. "+
+				"A negative value means no limit."), 0, math.MaxFloat64)),
+		dynamic(ranged(ro(CleanerMapBytes, Long, strconv.Itoa(DefaultCleanerMemory),
+			"The memory for key deduplication during compaction, in bytes. Each key uses up to 32 bytes; "+
+				"a log whose keys do not fit takes several passes. The default is reduced if --memory-limit requires it."),
+			1<<10, maxLong)),
+		dynamic(ranged(ro(CleanerStepBytes, Int, "524288", "The approximate number of bytes that compaction reads or "+
+			"writes between checks of the throttle log.cleaner.io.max.bytes.per.second."), 0, maxInt)),
+		inert(ranged(ro("log.cleaner.io.buffer.load.factor", Double, "0.9",
+			"Without effect: the load factor of the deduplication buffer is fixed at 0.75."), 0, 1)),
+		dynamic(ranged(ro(CleanerBackoff, Long, "15000",
+			"How long compaction pauses when there is nothing to compact, in milliseconds."), 0, maxLong)),
 		// kafka-reassign-partitions sets the first two for its --throttle, and --verify takes all
 		// three away, whether set or not (AlterBroker).
-		dynamic(ranged(ro(LeaderThrottledRate, Long, longMax, "How many bytes a second this node sends to replicas that are catching up, for the partitions in leader.replication.throttled.replicas of their topics. Acknowledgements never wait for it."), 0, maxLong)),
-		dynamic(ranged(ro(FollowerThrottledRate, Long, longMax, "How many bytes a second this node receives for its replicas that are catching up, for the partitions in follower.replication.throttled.replicas of their topics. Acknowledgements never wait for it."), 0, maxLong)),
-		inert(ranged(ro("replica.alter.log.dirs.io.max.bytes.per.second", Long, "9223372036854775807", "Without effect: a node has one data directory."), 0, maxLong)),
-		ranged(ro("connections.max.idle.ms", Long, strconv.FormatInt(defaultIdleTimeout.Milliseconds(), 10), "How long a connection may go without a request before it is closed, in milliseconds (--idle-timeout)."), float64(leastIdleTimeout.Milliseconds()), maxLong),
+		dynamic(ranged(ro(LeaderThrottledRate, Long, longMax, "The outbound replication throttle for replicas that "+
+			"are catching up, in bytes per second for this node. It applies to the partitions in each topic's "+
+			"leader.replication.throttled.replicas, and never delays acknowledgements."), 0, maxLong)),
+		dynamic(ranged(ro(FollowerThrottledRate, Long, longMax, "The inbound replication throttle for replicas that "+
+			"are catching up, in bytes per second for this node. It applies to the partitions in each topic's "+
+			"follower.replication.throttled.replicas, and never delays acknowledgements."), 0, maxLong)),
+		inert(ranged(ro("replica.alter.log.dirs.io.max.bytes.per.second", Long, "9223372036854775807",
+			"Without effect: a node has one data directory."), 0, maxLong)),
+		ranged(ro("connections.max.idle.ms", Long, strconv.FormatInt(defaultIdleTimeout.Milliseconds(), 10),
+			"How long a connection may go without a request before it is closed, in milliseconds (--idle-timeout)."),
+			float64(leastIdleTimeout.Milliseconds()), maxLong),
 	}
 }

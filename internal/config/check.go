@@ -32,7 +32,7 @@ func (n *Node) Ineffective() (lines []string) {
 	return lines
 }
 
-// Given returns a line for each setting that was given, with its value in force and where that came
+// Given returns a line for each setting that was given, with its effective value and where that came
 // from.
 func (n *Node) Given() (lines []string) {
 	for _, s := range settings() {

@@ -1,9 +1,9 @@
-// Package config defines every setting of Chronik: the topic, broker and group configs that Kafka
-// clients see, and the settings of a node (flags, environment, file).
+// Package config defines and validates all of Chronik's configuration: the topic, broker and group
+// configs that Kafka clients see, and the node settings from flags, environment variables and the
+// config file.
 //
-// To add a topic config, add it to the table in topic_defs.go and read it where it is obeyed, by
-// its name, with Layers.Topic. The values of partitions are read in package partition
-// (NewTopicConfig). "make docs" updates the manual.
+// To add a topic config, define it in topic_defs.go and read it by name with Layers.Topic. Partitions
+// read theirs in partition.NewTopicConfig. "make docs" regenerates the reference pages.
 //
 // Tables are built once and never change, so that concurrent readers need no lock. Only Load reads
 // a file.
@@ -63,7 +63,7 @@ var (
 type Error struct {
 	Name   string
 	Value  string
-	Reason string // the message; includes the remedy if one is known
+	Reason string // the message, with a suggested action if one is known
 	kind   error
 }
 
@@ -92,7 +92,7 @@ type Def struct {
 	Doc string
 	// Min and Max bound numbers, both inclusive.
 	Min, Max float64
-	// obeyed, if set, is narrower than Min and Max: see InForce.
+	// supported, if set, is the range to which values between Min and Max are clamped (see InForce).
 	obeyed *bounds
 	// OneOf, if set, lists all accepted values of a String or of the elements of a List.
 	OneOf []string
@@ -121,7 +121,7 @@ type Def struct {
 	// Security marks a config that would protect listeners. A value that asks for protection is
 	// refused (refuseSecurity).
 	Security bool
-	// check refuses values that the fields above accept; nil: none.
+	// check is an optional validation in addition to the fields above.
 	check *rule
 }
 

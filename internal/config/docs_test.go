@@ -16,8 +16,9 @@ import (
 // CHRONIK_WRITE_DOCS it writes the pages.
 func TestDocs(t *testing.T) {
 	for name, tables := range map[string]map[string]string{
-		"configuration.md": {"Own": ownNames(), "Topics": topicsTable(), "Flags": flagNames(), "Brokers": brokersTable(), "Inert": inertTable(t), "Groups": groupsTable()},
-		"settings.md":      {"Flags": flagsTable()},
+		"configuration.md": {"Own": ownNames(), "Topics": topicsTable(), "Flags": flagNames(), "Brokers": brokersTable(),
+			"Inert": inertTable(t), "Groups": groupsTable()},
+		"settings.md": {"Flags": flagsTable()},
 	} {
 		page, err := template.ParseFiles("testdata/" + name)
 		if err != nil {

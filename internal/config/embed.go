@@ -38,9 +38,9 @@ func KafkaName(flag string) string {
 // flagInText finds the flags that an error speaks of. A path such as /srv/a--b has none.
 var flagInText = regexp.MustCompile(`(^|[^\w/.-])--([a-z][a-z-]*[a-z])`)
 
-// Renamed returns an error that is err, with other names for the flags in its text. name returns
-// the name for a flag, which it is given without its dashes, or "" to leave it as it is. So every
-// check is written once, in the words of the command line.
+// Renamed wraps err and replaces the flag names in its message, so that each check can be written
+// once, in terms of flags. name maps a flag without its dashes to the replacement, or to "" to keep
+// it.
 func Renamed(err error, name func(flag string) string) error {
 	if err == nil {
 		return nil

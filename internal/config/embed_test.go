@@ -9,7 +9,8 @@ import (
 
 // An error keeps what it is while its flags get other names, and what only looks like a flag stays.
 func TestRenamed(t *testing.T) {
-	cause := errors.Join(fs.ErrPermission, errors.New("--peers: /srv/a--peers and x--peers stay, (--peers) and --peers=1 do not; nor does\n--data-dir, but --other-dir does"))
+	cause := errors.Join(fs.ErrPermission, errors.New("--peers: /srv/a--peers and x--peers stay, (--peers) and "+
+		"--peers=1 do not; nor does\n--data-dir, but --other-dir does"))
 	got := Renamed(cause, func(flag string) string {
 		if !IsFlag(flag) {
 			return ""

@@ -18,7 +18,7 @@ type configFile struct {
 	flags map[string]string // the settings, by their flags' names
 	kafka map[string]string // the broker configs
 	lines map[string][]int  // the lines that set each broker config, from 1
-	// problems describe the keys that can't be used, and notes those that are passed over.
+	// problems describe the keys that can't be used, and notes those that are ignored.
 	problems, notes []string
 }
 
@@ -61,7 +61,9 @@ func (f *configFile) checkName(name string, properties bool) {
 	case properties:
 		f.notes = append(f.notes, fmt.Sprintf("%s%s is ignored: Kafka has no such broker config%s", at, clip(name), meantConfig(name)))
 	case flag != "":
-		f.problems = append(f.problems, fmt.Sprintf("%s%s is not a broker config: write %s above the line [%s], because all keys below it belong to that table", at, clip(name), flag, kafkaSetting))
+		f.problems = append(f.problems,
+			fmt.Sprintf("%s%s is not a broker config: write %s above the line [%s], because all keys below it belong "+
+				"to that table", at, clip(name), flag, kafkaSetting))
 	default:
 		f.problems = append(f.problems, at+err.Error()+meantConfig(name))
 	}

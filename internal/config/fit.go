@@ -16,7 +16,7 @@ type Machine struct {
 const (
 	// baseMemory is the memory that a node needs outside its limits: code, indexes, stacks.
 	baseMemory = 56 << 20
-	// everydayMemory is baseMemory and the garbage that waits to be collected.
+	// steadyMemory is baseMemory plus uncollected garbage.
 	everydayMemory = 80 << 20
 	// MinMemory is the least memory that a node runs with.
 	MinMemory = 256 << 20
@@ -28,7 +28,7 @@ const (
 	// LeastFrameBytes is the smallest limit for requests that a node chooses by itself. It has room
 	// for the largest batch and the rest of its request.
 	LeastFrameBytes = MaxBatchBytes + 1<<20
-	// leastProducerMemory is how far the memory for producers yields to limits that are given.
+	// leastProducerMemory is the floor when producer state memory is reduced to fit explicit limits.
 	leastProducerMemory = 16 << 20
 	// leastPeerBytes is the minimum for replication, even if memory is scarce.
 	leastPeerBytes = 4 << 20
@@ -44,15 +44,15 @@ const (
 	codeMemory = 20 << 20
 	// leastConnections is the lowest limit on connections that Fit sets.
 	leastConnections = 64
-	// mostOpenFiles is how far MaxOpenFiles grows by itself.
+	// mostOpenFiles caps the automatic increase of MaxOpenFiles.
 	mostOpenFiles = 32 << 10
 	// leastExtents and mostExtents bound MaxExtents. baseFiles include the least.
 	leastExtents, mostExtents = 32, 4096
 )
 
-// Fit reduces the limits that were not given until they fit the memory and the file descriptors of
-// the process. Where the given limits do not fit, it adds a problem, which Validate reports: call
-// Validate after it. Each of the notes is a line for the log.
+// Fit reduces the default limits until they fit the memory and file descriptors of the process. If
+// explicit limits do not fit, it records a problem, so call Validate afterwards. It returns messages
+// for the log.
 func (n *Node) Fit(m Machine) (notes []string) {
 	yieldKafkaLimits(n, m)
 	return append(n.fitMemory(m.Memory), n.fitFiles(m.Files)...)
@@ -72,7 +72,8 @@ func (n *Node) fitMemory(machine int64) (notes []string) {
 		n.problem("memory-limit", "%s is too little: a node needs at least %s", FormatBytes(total), FormatBytes(MinMemory))
 		return nil
 	case total < MinMemory:
-		n.problem("memory-limit", "the process may use only %d MiB of memory here, but a node needs at least %s: give it more", total>>20, FormatBytes(MinMemory))
+		n.problem("memory-limit", "the process may use only %d MiB of memory here, but a node needs at least %s: "+
+			"give it more", total>>20, FormatBytes(MinMemory))
 		return nil
 	}
 	fit := func(flag string, v *int64, most int64) {
@@ -111,7 +112,9 @@ func (n *Node) fitMemory(machine int64) (notes []string) {
 	n.fitPerAddr()
 	notes = append(notes, n.yieldMemory()...)
 	if need, parts := n.memoryNeeded(); need > total {
-		n.problem("memory-limit", "%d MiB is less than the %d MiB that the settings need (%s): raise the limit, or lower the settings", total>>20, need>>20, parts)
+		n.problem("memory-limit",
+			"%d MiB is less than the %d MiB that the settings need (%s): raise the limit, or lower the settings",
+			total>>20, need>>20, parts)
 	}
 	return notes
 }
@@ -152,7 +155,8 @@ func (n *Node) memoryNeeded() (total int64, parts string) {
 		{"the node itself", baseMemory}, {"--request-memory", l.RequestMemory}, {"one request beyond it of --max-request-bytes", l.MaxFrameBytes},
 		{"--wal-cache-bytes", l.WALCacheBytes}, {"responses", l.FetchMemory + l.ResponseMemory}, {"large requests decoded", l.DecodedMemory},
 		{"--remote-memory", remoteMemory(n)},
-		{"batches decompressed", l.InflateMemory}, {"compaction", l.CleanerMemory}, {"consumer groups", l.GroupMemory}, {"idempotent producers", l.ProducerMemory},
+		{"batches decompressed", l.InflateMemory}, {"compaction", l.CleanerMemory}, {"consumer groups", l.GroupMemory},
+		{"idempotent producers", l.ProducerMemory},
 		{"peers", l.PeerMemory * int64(len(n.Members())-1)}, {fmt.Sprintf("%d connections", l.MaxConnections), int64(l.MaxConnections) * connectionMemory},
 	} {
 		if total += p.bytes; p.bytes > 0 {
@@ -163,14 +167,15 @@ func (n *Node) memoryNeeded() (total int64, parts string) {
 }
 
 // MemoryGoal returns the number of bytes that the garbage collector should keep the process below.
-// It is the sum of the memory for everyday work and of held, the memory that compaction's keys and
+// It is the sum of the memory for normal operation and of held, the memory that compaction's keys and
 // idempotent producers take at the moment. The goal leaves room for as much garbage as there are
 // live bytes, which grow with partitions, groups and connections: with less the collector would run
 // all the time. The goal is at most nine tenths of the process's memory limit, because freed memory
 // counts until it is returned to the system. The program's own code is subtracted from that bound,
 // because the collector does not count it.
 func (n *Node) MemoryGoal(held, live int64) int64 {
-	goal := max(everydayMemory+n.Limits.RequestMemory+n.Limits.WALCacheBytes+remoteMemory(n)+held, everydayMemory+live*5/2) // half of live for memory outside the heap
+	// half of live for memory outside the heap
+	goal := max(everydayMemory+n.Limits.RequestMemory+n.Limits.WALCacheBytes+remoteMemory(n)+held, everydayMemory+live*5/2)
 	if n.Limits.MemoryLimit > 0 {
 		goal = min(goal, n.mostGoal())
 	}
@@ -188,7 +193,7 @@ const (
 	replicaMemory = 40 << 10
 )
 
-// Room returns how many replicas of partitions the node has memory for: they may take half of it.
+// ReplicaCapacity returns how many partition replicas fit into half of the node's memory.
 func (n *Node) Room() int {
 	if n.Limits.MemoryLimit <= 0 {
 		return math.MaxInt
@@ -196,9 +201,9 @@ func (n *Node) Room() int {
 	return int(n.Limits.MemoryLimit / 2 / replicaMemory)
 }
 
-// MostReplicas returns how many replicas of partitions the node opens at most. With more it would
-// run out of memory before it serves a request. The limit is higher than Room: a node that has more
-// replicas than that, for example because its memory was reduced, still serves as many as it can.
+// MostReplicas returns the hard limit on open replicas. With more, the node would run out of memory
+// before it serves a request. The limit exceeds ReplicaCapacity, so that a node over capacity, for
+// example after its memory was reduced, still serves as many replicas as it can.
 func (n *Node) MostReplicas() int {
 	if n.Limits.MemoryLimit <= 0 {
 		return math.MaxInt
@@ -227,7 +232,8 @@ func (n *Node) fitFiles(files int64) (notes []string) {
 		return notes
 	}
 	if need > files {
-		n.problem("max-connections", "%d file descriptors are needed (%s), and the process may have %d: raise that (ulimit -n %d), or lower --max-connections or --max-open-files",
+		n.problem("max-connections", "%d file descriptors are needed (%s), and the process may have %d: "+
+			"raise that (ulimit -n %d), or lower --max-connections or --max-open-files",
 			need, parts, files, need)
 	}
 	return notes

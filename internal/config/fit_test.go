@@ -52,7 +52,8 @@ func TestLimitsFitTheMemory(t *testing.T) {
 			if need, parts := n.memoryNeeded(); need > mib<<20 || !strings.Contains(parts, "compaction") {
 				t.Errorf("%d MiB, peers %q: %d MiB needed: %s", mib, peers, need>>20, parts)
 			}
-			if n.MemoryGoal(n.Limits.CleanerMemory, mib<<20) > mib<<20/10*9 || n.Limits.MaxConnections < leastConnections || n.Limits.MaxConnectionsPerAddr > n.Limits.MaxConnections {
+			if n.MemoryGoal(n.Limits.CleanerMemory, mib<<20) > mib<<20/10*9 ||
+				n.Limits.MaxConnections < leastConnections || n.Limits.MaxConnectionsPerAddr > n.Limits.MaxConnections {
 				t.Errorf("%d MiB: goal %d, limits %+v", mib, n.MemoryGoal(0, 0), n.Limits)
 			}
 		}
@@ -86,13 +87,16 @@ func TestWhatDoesNotFitIsSaid(t *testing.T) {
 		flags []string
 		words []string
 	}{
-		"a small limit":       {Machine{}, []string{"--memory-limit", "128MiB"}, []string{"--memory-limit", "128MiB is too little", "256MiB"}},
-		"none":                {Machine{Memory: 1 << 40}, []string{"--memory-limit", "0"}, []string{"--memory-limit", "too little"}},
-		"a small machine":     {Machine{Memory: 100 << 20}, nil, []string{"--memory-limit", "100 MiB of memory here", "give it more"}},
-		"large settings":      {Machine{}, []string{"--memory-limit", "512MiB", "--request-memory", "500MiB"}, []string{"--memory-limit", "512 MiB is less than", "--request-memory 500", "lower"}},
-		"nonsense":            {Machine{}, []string{"--memory-limit", "much"}, []string{"--memory-limit", "512MiB", "\"much\""}[:1]},
-		"few descriptors":     {Machine{Files: 256}, nil, []string{"--max-connections", "256", "ulimit -n"}},
-		"too many of our own": {Machine{Files: 4096}, []string{"--max-connections", "10000"}, []string{"file descriptors are needed", "10000 connections", "the process may have 4096", "ulimit -n", "--max-connections"}},
+		"a small limit":   {Machine{}, []string{"--memory-limit", "128MiB"}, []string{"--memory-limit", "128MiB is too little", "256MiB"}},
+		"none":            {Machine{Memory: 1 << 40}, []string{"--memory-limit", "0"}, []string{"--memory-limit", "too little"}},
+		"a small machine": {Machine{Memory: 100 << 20}, nil, []string{"--memory-limit", "100 MiB of memory here", "give it more"}},
+		"large settings": {Machine{}, []string{"--memory-limit", "512MiB", "--request-memory", "500MiB"},
+			[]string{"--memory-limit", "512 MiB is less than", "--request-memory 500", "lower"}},
+		"nonsense":        {Machine{}, []string{"--memory-limit", "much"}, []string{"--memory-limit", "512MiB", "\"much\""}[:1]},
+		"few descriptors": {Machine{Files: 256}, nil, []string{"--max-connections", "256", "ulimit -n"}},
+		"too many of our own": {Machine{Files: 4096}, []string{"--max-connections", "10000"},
+			[]string{"file descriptors are needed", "10000 connections", "the process may have 4096", "ulimit -n",
+				"--max-connections"}},
 	} {
 		n, _ := fitted(t, c.m, c.flags...)
 		err := n.Validate()

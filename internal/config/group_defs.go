@@ -14,12 +14,15 @@ var Groups = newTable("group", groupDefs())
 
 func groupDefs() []*Def {
 	defs := []*Def{
-		{Name: "consumer.session.timeout.ms", Type: Int, Default: "45000", Min: 1, Max: maxInt, Synonyms: syn("group.consumer.session.timeout.ms"),
-			Doc: "How long a member of the group may go without a heartbeat before its partitions go to other members, in milliseconds."},
-		{Name: "consumer.heartbeat.interval.ms", Type: Int, Default: "5000", Min: 1, Max: maxInt, Synonyms: syn("group.consumer.heartbeat.interval.ms"),
-			Doc: "How often the members of the group are told to send a heartbeat, in milliseconds."},
+		{Name: "consumer.session.timeout.ms", Type: Int, Default: "45000", Min: 1, Max: maxInt,
+			Synonyms: syn("group.consumer.session.timeout.ms"),
+			Doc:      "How long a group member may go without a heartbeat before its partitions are reassigned, in milliseconds."},
+		{Name: "consumer.heartbeat.interval.ms", Type: Int, Default: "5000", Min: 1, Max: maxInt,
+			Synonyms: syn("group.consumer.heartbeat.interval.ms"),
+			Doc:      "The heartbeat interval for the group's members, in milliseconds."},
 		{Name: ShareRedeliveryDelay, Type: Int, Default: "0", Min: 0, Max: 3_600_000, Extra: true,
-			Doc: "How long a share group holds back a record that was released or whose lock has expired, in milliseconds. The time doubles with each delivery, up to an hour."},
+			Doc: "The backoff before a share group redelivers a record that was released or whose lock expired, in " +
+				"milliseconds. It doubles with each delivery, up to one hour."},
 	}
 	defs = slices.Concat(defs, jobDefs(), shareDefs("group"), streamsDefs("group"))
 	return append(defs, inertDefs("group", defs)...)
@@ -31,10 +34,13 @@ func groupBrokerDefs() []*Def {
 		return &Def{Name: name, Type: Int, Default: def, Doc: doc, ReadOnly: true, Min: 1, Max: maxInt}
 	}
 	defs := append(shareDefs("broker"), streamsDefs("broker")...)
-	for _, c := range []struct{ what, least, most string }{{"session.timeout.ms", "45000", "60000"}, {"heartbeat.interval.ms", "5000", "15000"}} {
+	for _, c := range []struct{ what, least, most string }{{"session.timeout.ms", "45000", "60000"},
+		{"heartbeat.interval.ms", "5000", "15000"}} {
 		defs = append(defs,
-			of("group.consumer.min."+c.what, c.least, fmt.Sprintf("The lowest consumer.%s that can be set on a consumer group.", c.what)),
-			of("group.consumer.max."+c.what, c.most, fmt.Sprintf("The highest consumer.%s that can be set on a consumer group.", c.what)))
+			of("group.consumer.min."+c.what, c.least,
+				fmt.Sprintf("The minimum consumer.%s that can be set on a consumer group.", c.what)),
+			of("group.consumer.max."+c.what, c.most,
+				fmt.Sprintf("The maximum consumer.%s that can be set on a consumer group.", c.what)))
 	}
 	return defs
 }
@@ -67,11 +73,13 @@ func validateGroup(set map[string]string, l Layers) error {
 		what = strings.TrimPrefix(what, "num.")
 		least, err := strconv.ParseInt(l.BrokerValue("group."+kind+".min."+what), 10, 64)
 		if err == nil && n < least {
-			return &Error{Name: name, Value: set[name], kind: ErrInvalidValue, Reason: fmt.Sprintf("%s must be at least %d (group.%s.min.%s), and is %d", name, least, kind, what, n)}
+			return &Error{Name: name, Value: set[name], kind: ErrInvalidValue,
+				Reason: fmt.Sprintf("%s must be at least %d (group.%s.min.%s), and is %d", name, least, kind, what, n)}
 		}
 		most, err := strconv.ParseInt(l.BrokerValue("group."+kind+".max."+what), 10, 64)
 		if err == nil && n > most {
-			return &Error{Name: name, Value: set[name], kind: ErrInvalidValue, Reason: fmt.Sprintf("%s must be at most %d (group.%s.max.%s), and is %d", name, most, kind, what, n)}
+			return &Error{Name: name, Value: set[name], kind: ErrInvalidValue,
+				Reason: fmt.Sprintf("%s must be at most %d (group.%s.max.%s), and is %d", name, most, kind, what, n)}
 		}
 	}
 	for _, kind := range []string{"consumer", "share", "streams"} {

@@ -2,7 +2,7 @@ package config
 
 import "strings"
 
-// GuardConfigs names the topic configs that demand a schema for the keys or the values of records.
+// GuardConfigs names the topic configs for schema validation of record keys or values.
 type GuardConfigs struct {
 	// Part is key or value.
 	Part                 string
@@ -15,8 +15,7 @@ var Guards = [2]GuardConfigs{
 	{"value", "confluent.value.schema.validation", "confluent.value.subject.name.strategy"},
 }
 
-// These are the strategies for the names of subjects. A config has them with or without
-// strategyPackage.
+// These are the subject name strategies. A config value may have strategyPackage as a prefix.
 const (
 	TopicNameStrategy       = "TopicNameStrategy"
 	RecordNameStrategy      = "RecordNameStrategy"
@@ -25,7 +24,7 @@ const (
 
 const strategyPackage = "io.confluent.kafka.serializers.subject."
 
-// On reports whether a topic with these configs demands a schema for the part.
+// On reports whether these topic configs enable schema validation for the part.
 func (g *GuardConfigs) On(configs map[string]string) bool {
 	return strings.EqualFold(strings.TrimSpace(configs[g.Validation]), "true")
 }
@@ -53,9 +52,12 @@ func topicGuardDefs() (defs []*Def) {
 	for _, g := range Guards {
 		defs = append(defs,
 			&Def{Name: g.Validation, Type: Boolean, Default: "false", Extra: true,
-				Doc: "Refuses a produced batch unless each " + g.Part + " is null, or carries the id or the GUID of a version of its subject in the nodes' schema registry."},
+				Doc: "Enables schema validation: a produced batch is rejected unless each " + g.Part +
+					" is null, or carries the id or GUID of a schema registered under its subject in the built-in " +
+					"schema registry."},
 			&Def{Name: g.Strategy, Type: String, Default: strategyPackage + TopicNameStrategy, OneOf: strategies, Extra: true,
-				Doc: "The subject for " + g.Validation + ": TOPIC-" + g.Part + ", the full name of the record's type, or TOPIC- and that name."})
+				Doc: "The subject name strategy for " + g.Validation + ". The subject is TOPIC-" + g.Part +
+					", the fully qualified record name, or TOPIC- followed by that name."})
 	}
 	return defs
 }

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// The configs with which a share group lets jobs wait, or keeps them. Kafka has none of them.
+// Share group configs for ordered delivery, delayed delivery and the retention of unfinished records.
+// Kafka has none of them.
 const (
 	ShareOrder         = "share.order"
 	ShareDeliveryDelay = "share.delivery.delay.ms"
@@ -22,12 +23,15 @@ func jobDefs() []*Def {
 	}}
 	return []*Def{
 		{Name: ShareOrder, Type: String, Default: "none", OneOf: []string{"none", "key"}, Extra: true,
-			Doc: "With key, a share group gets a record only after it has accepted or given up the earlier ones with the same key."},
+			Doc: "Set to key for per-key ordering: a record is delivered only after the share group has accepted or " +
+				"given up on all earlier records with the same key."},
 		{Name: ShareDeliveryDelay, Type: Long, Default: "-1", Min: -1, Max: float64(tenYears.Milliseconds()), Extra: true,
-			Doc: "How long after its timestamp a share group gets a record, in milliseconds. With -1, timestamps do not count."},
+			Doc: "The delay between a record's timestamp and its delivery to a share group, in milliseconds. " +
+				"With -1, timestamps are ignored."},
 		{Name: ShareKeep, Type: String, Extra: true, check: kept,
-			Doc: "The topics in which retention.ms removes no record that a share group has yet to finish, each with the age at which that ends. " +
-				"Setting it needs the permission AlterConfigs on these topics."},
+			Doc: "The topics in which a share group's unfinished records are exempt from retention.ms, each with the " +
+				"maximum age of such records. " +
+				"Setting it requires the AlterConfigs permission on these topics."},
 	}
 }
 
@@ -39,7 +43,7 @@ func HasJobConfigs(set map[string]string) bool {
 	})
 }
 
-// Kept is a value of share.keep.unfinished: the longest time for each topic.
+// Kept is a parsed share.keep.unfinished: the maximum record age for each topic.
 type Kept map[string]time.Duration
 
 // ParseKept reads such a value. ok is false if it is not valid.

@@ -29,13 +29,15 @@ type kafkaDef struct {
 // password is the type of Kafka's configs that are secrets.
 const password Type = 9
 
-var kafkaTypes = map[string]Type{"BOOLEAN": Boolean, "STRING": String, "INT": Int, "SHORT": Short, "LONG": Long, "DOUBLE": Double, "LIST": List, "CLASS": 8, "PASSWORD": password}
+var kafkaTypes = map[string]Type{"BOOLEAN": Boolean, "STRING": String, "INT": Int, "SHORT": Short, "LONG": Long,
+	"DOUBLE": Double, "LIST": List, "CLASS": 8, "PASSWORD": password}
 
 // kafkaDefs reads kafkaTable.
 func kafkaDefs() (defs []kafkaDef) {
 	for line := range strings.Lines(kafkaTable) {
 		f := strings.Split(strings.TrimRight(line, "\n"), "\t")
-		d := kafkaDef{kind: f[0], Def: Def{Name: f[1], Type: kafkaTypes[f[2]], Default: f[3], Internal: strings.Contains(f[5], "i")}, dynamic: strings.Contains(f[5], "d")}
+		d := kafkaDef{kind: f[0], Def: Def{Name: f[1], Type: kafkaTypes[f[2]], Default: f[3],
+			Internal: strings.Contains(f[5], "i")}, dynamic: strings.Contains(f[5], "d")}
 		if d.Default == "null" {
 			d.Default, d.NullDefault = "", true
 		}
@@ -73,8 +75,8 @@ func (d *Def) parseValid(valid string) {
 
 // The documentation of the configs that would protect a listener.
 const (
-	refusedDoc = "Refused: it would protect nothing. Users and permissions are set up in another way."
-	refusedSSL = "Refused: a node's certificates are set with `--certs-dir`."
+	refusedDoc = "Rejected, because it would provide no security. Chronik configures authentication and authorization differently."
+	refusedSSL = "Rejected: configure TLS certificates with `--certs-dir`."
 )
 
 // ofTLS reports whether a config of ofSecurity concerns certificates.
@@ -83,7 +85,7 @@ func ofTLS(name string) bool {
 }
 
 // inertDefs returns Kafka's configs of one kind that are not in own, the table of those that
-// Chronik obeys. They are accepted, stored and shown, but change nothing.
+// Chronik implements. They are accepted, stored and shown, but change nothing.
 func inertDefs(kind string, own []*Def) (defs []*Def) {
 	have := map[string]bool{}
 	for _, d := range own {
@@ -118,29 +120,29 @@ func inertDefs(kind string, own []*Def) (defs []*Def) {
 // inertReasons says why a config of Kafka's changes nothing here, by the beginning of its name. The
 // longest match counts.
 var inertReasons = map[string]string{
-	"": "Chronik has nothing that this could set",
+	"": "Chronik has no equivalent setting",
 
-	"add.partitions.to.txn.": "the first batch of a transaction in a partition waits for the coordinator for 10 seconds",
-	"transaction.abort.":     "a transaction is aborted as soon as its time is over",
-	"transaction.partition.": "a partition always asks the coordinator about a transaction that begins there",
-	"transaction.two.phase.": "there are no two-phase commits yet",
+	"add.partitions.to.txn.": "a transaction's first batch in a partition waits up to 10 seconds for the coordinator",
+	"transaction.abort.":     "a transaction is aborted as soon as it times out",
+	"transaction.partition.": "a partition always verifies a new transaction with the coordinator",
+	"transaction.two.phase.": "two-phase commit is not supported yet",
 	"transaction.state.log.": "the topic gets one replica on each node, three at most, and every record is on the disks of a majority",
 	"group.share.":           inPartitions, "share.": inPartitions, "group.share.dlq.": noClasses, "share.assign": oneAssignor,
 	"group.share.assign": oneAssignor, "group.share.min.assign": oneAssignor, "group.share.max.assign": oneAssignor,
 	"group.streams.": stickyOnly, "streams.": stickyOnly, "group.streams.topology.": noClasses,
-	"follower.fetch.last.tiered.": "a new replica never copies what the bucket has", "remote.": noTiers,
+	"follower.fetch.last.tiered.": "a new replica never copies records that are in object storage", "remote.": noTiers,
 	"alter.log.dirs.": fixedQuotas, "client.quota.": fixedQuotas, "controller.quota.": fixedQuotas, "quota.": fixedQuotas,
 	"replication.quota.": "the replication throttle has a fixed window",
 
 	"broker.heartbeat.": noRoles, "broker.session.": noRoles, "controller.": noRoles, "initial.broker.": noRoles, "metadata.": noRoles,
 	"process.roles": noRoles, "server.max.": noRoles, "inter.broker.": noRoles, "internal.metadata.": noRoles, "early.start.": noRoles,
 	"num.replica.": byRaft, "replica.": byRaft, "unclean.": byRaft,
-	"controlled.shutdown.": "a node that stops always hands over its leaderships",
+	"controlled.shutdown.": "a node always transfers leadership when it shuts down",
 
 	"background.threads": noPools, "num.io.threads": noPools, "num.network.threads": noPools, "num.recovery.threads.": noPools,
 	"group.coordinator.threads": noPools, "group.coordinator.background.threads": noPools,
 	"queued.max.": "a node stops reading from its clients while their requests use up --request-memory",
-	"socket.":     "the operating system sizes the buffers of sockets",
+	"socket.":     "the operating system sizes socket buffers",
 
 	"alter.config.policy.": noClasses, "config.providers": noClasses, "create.topic.policy.": noClasses, "group.consumer.assignor.": noClasses,
 	"kafka.metrics.": metrics, "metric": metrics, "telemetry.": metrics,
@@ -151,18 +153,18 @@ var inertReasons = map[string]string{
 	"consumer.assignment.":    "a new assignment is computed at once",
 	"max.decompressed.":       "a batch may decompress to 1 GiB, a record to 64 MiB",
 	"max.incremental.fetch.":  "a node keeps 2,000 fetch sessions",
-	"fetch.max.":              "the memory for responses bounds the response to a fetch, which has 64 MiB at most",
+	"fetch.max.":              "a fetch response is limited by the response memory, and to 64 MiB",
 	"max.connections.per.ip.": "--max-connections-per-addr applies to all addresses",
-	"listener.security.":      "--kafka-addr has the protocols of the listeners",
+	"listener.security.":      "listener protocols are set in --kafka-addr",
 }
 
 const (
-	inPartitions = "each partition keeps the state of its share groups itself"
+	inPartitions = "each partition stores its own share group state"
 	oneAssignor  = "share groups have one assignor, which runs at once"
 	stickyOnly   = "streams groups have one assignor, which runs at once"
 	noTiers      = "tiered storage is built in, and sizes itself; --remote-url names the bucket"
-	fixedQuotas  = "how quotas are counted is fixed"
-	noRoles      = "all nodes are brokers, and the cluster chooses those that vote on the metadata when it forms (--peers)"
+	fixedQuotas  = "quota accounting is not configurable"
+	noRoles      = "all nodes are brokers, and the metadata quorum's voters are chosen at bootstrap (--peers)"
 	byRaft       = "replication uses Raft (--election-timeout, --heartbeat-interval)"
 	noPools      = "there are no thread pools to size"
 	noClasses    = "Java classes can't be loaded"
@@ -194,7 +196,8 @@ func ofSecurity(name string) bool {
 	if rest, ok := strings.CutPrefix(name, "listener.name."); ok {
 		return strings.Contains(rest, ".ssl.") || strings.Contains(rest, ".sasl.") || strings.Contains(rest, "principal.builder")
 	}
-	for _, prefix := range []string{"ssl.", "sasl.", "delegation.token.", "authorizer.", "principal.builder.", "security.", "super.users", "allow.everyone.", "connections.max.reauth."} {
+	for _, prefix := range []string{"ssl.", "sasl.", "delegation.token.", "authorizer.", "principal.builder.",
+		"security.", "super.users", "allow.everyone.", "connections.max.reauth."} {
 		if strings.HasPrefix(name, prefix) {
 			return true
 		}
@@ -243,7 +246,7 @@ func refuseSecurity(name, value string) error {
 			"remove it, and give the node its certificates with --certs-dir", clip(name))}
 	}
 	return &Error{Name: name, kind: ErrInvalidValue, Reason: fmt.Sprintf("%s has no effect here, so that listeners would be less protected than it says: "+
-		"remove it, and let users log in on a listener of --kafka-addr sasl_ssl://host:port (--bootstrap-user-file)", clip(name))}
+		"remove it, and enable authentication with --kafka-addr sasl_ssl://host:port (--bootstrap-user-file)", clip(name))}
 }
 
 // removedNames are broker configs that Kafka had in version 2.8 or later and no longer has in 4.4.
@@ -274,7 +277,7 @@ func removedDefs() (defs []*Def) {
 		}
 		if name == "inter.broker.protocol.version" {
 			d.Internal, d.NullDefault, d.Default = false, false, "4.4"
-			d.Doc = "Without effect: consoles take it for the version of the cluster."
+			d.Doc = "Without effect: admin UIs read it as the cluster's version."
 		}
 		defs = append(defs, d)
 	}

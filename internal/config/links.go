@@ -2,7 +2,8 @@ package config
 
 func linkSettings() []setting {
 	return []setting{
-		text("links-dir", "dir", "the directory with a file NAME.properties for each link: the addresses of the cluster that it copies, and the login there", func(n *Node) *string { return &n.LinksDir }),
+		text("links-dir", "dir", "the directory with a NAME.properties file for each cluster link, which holds the "+
+			"source cluster's addresses and credentials", func(n *Node) *string { return &n.LinksDir }),
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Protocol says how a listener protects its connections, by Kafka's names.
+// Protocol is a listener's security protocol, as Kafka names it.
 type Protocol string
 
 // The protocols of listeners.
@@ -27,7 +27,7 @@ var protocols = []Protocol{Plaintext, SSL, SASLPlaintext, SASLSSL}
 // TLS reports whether connections are encrypted.
 func (p Protocol) TLS() bool { return p == SSL || p == SASLSSL }
 
-// SASL reports whether clients must log in before their first request.
+// SASL reports whether clients must authenticate before their first request.
 func (p Protocol) SASL() bool { return p == SASLPlaintext || p == SASLSSL }
 
 // The values of Listener.ClientAuth, which are those of Kafka's ssl.client.auth.
@@ -157,7 +157,9 @@ func addListeners(n *Node, value string) string {
 		if l, _ := parseListener(strings.TrimSpace(text)); !names[l.Name] {
 			all = append(all, text)
 		} else if text = strings.TrimSpace(text); !slices.Contains(SplitList(value), text) {
-			n.unserved = append(n.unserved, unserved{text, fmt.Sprintf("--kafka-addr %s is not used, because a later listener has the same name, %s", text, l.Name)})
+			n.unserved = append(n.unserved,
+				unserved{text, fmt.Sprintf("--kafka-addr %s is not used, because a later listener has the same name, %s",
+					text, l.Name)})
 		}
 	}
 	return strings.Join(append(all, value), ",")
@@ -254,8 +256,8 @@ const (
 	ForLocal = "local"
 )
 
-// MetricsFor returns the value of MetricsAccess in force. Without a setting, a node that protects
-// any port does not take a loopback address for protection, because a proxy may forward to it.
+// MetricsFor returns the effective MetricsAccess. By default, a node that secures any port does not
+// consider a loopback address secure, because a proxy may forward to it.
 func (n *Node) MetricsFor() string {
 	protected := n.CertsDir != "" || n.MetricsTokenFile != "" ||
 		slices.ContainsFunc(n.Listeners(), func(l Listener) bool { return l.Protocol != Plaintext })
@@ -277,9 +279,9 @@ func (n *Node) MetricsFor() string {
 // ConsoleOff is the value of ConsoleAccess that turns the console off.
 const ConsoleOff = "off"
 
-// ConsoleFor returns the value of ConsoleAccess in force. Without a setting, the console admits
-// only clients that a Kafka listener admits too: it needs no login if only programs on this machine
-// can reach it and a listener needs no login either.
+// ConsoleFor returns the effective ConsoleAccess. By default, the console is no more open than the
+// Kafka listeners: it skips authentication only if it is reachable from this machine alone and some
+// listener is unauthenticated too.
 func (n *Node) ConsoleFor() string {
 	switch {
 	case n.ConsoleAccess != "":
@@ -290,23 +292,22 @@ func (n *Node) ConsoleFor() string {
 	return ForUsers
 }
 
-// ConsoleTakes reports whether certificates and passwords open the console. Without a setting they
-// do so only if a Kafka listener admits their owners too: a certificate or a password that was
-// issued to read metrics must not begin to read records with an upgrade. saslPasswords says whether
-// a mechanism with passwords is enabled.
+// ConsoleTakes reports whether the console accepts client certificates and passwords. By default it
+// does so only if a Kafka listener accepts them too, so that an upgrade does not let credentials
+// issued for metrics read records. saslPasswords says whether a password mechanism is enabled.
 func (n *Node) ConsoleTakes(saslPasswords bool) (certificates, passwords bool) {
 	return n.consoleTakes(func(Protocol) bool { return saslPasswords })
 }
 
-// ConsoleTakesTokens reports whether tokens open the console, by the rule of ConsoleTakes.
-// withoutTLS says whether SASL listeners without TLS take tokens.
+// ConsoleTakesTokens reports whether the console accepts tokens, by the rule of ConsoleTakes.
+// withoutTLS says whether SASL listeners without TLS accept them.
 func (n *Node) ConsoleTakesTokens(withoutTLS bool) bool {
 	_, tokens := n.consoleTakes(func(p Protocol) bool { return p.TLS() || withoutTLS })
 	return tokens
 }
 
-// consoleTakes reports whether certificates and one kind of SASL's secrets open the console.
-// offered says whether a protocol has a mechanism for that kind.
+// consoleTakes reports whether the console accepts client certificates and one kind of SASL
+// credential. offered says whether a protocol has a mechanism for that kind.
 func (n *Node) consoleTakes(offered func(Protocol) bool) (certificates, secrets bool) {
 	if n.ConsoleAccess != "" {
 		return true, true

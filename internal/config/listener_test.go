@@ -22,8 +22,10 @@ func TestListenerSettings(t *testing.T) {
 			[]Listener{{Name: "PUBLIC", Protocol: SSL, Addr: "0.0.0.0:2", Host: "x", Port: 7, ClientAuth: ClientAuthNone, CertsDir: "/d", OneAddress: true}}},
 		{[]string{"--kafka-addr=0.0.0.0:1,ssl://h:2", "--advertised-kafka-addr=h:1", "--certs-dir=/c"},
 			[]Listener{with(plain, func(l *Listener) { l.Addr = "0.0.0.0:1" }), secured}},
-		{[]string{"--certs-dir=/c"}, []Listener{{Name: "SSL", Protocol: SSL, Addr: defaultKafkaAddr, Host: "localhost", Port: 9092, ClientAuth: ClientAuthRequired, CertsDir: "/c"}}},
-		{[]string{"--certs-dir=/c", "--kafka-addr=" + defaultKafkaAddr}, []Listener{{Name: "PLAINTEXT", Protocol: Plaintext, Addr: defaultKafkaAddr, Host: "localhost", Port: 9092}}},
+		{[]string{"--certs-dir=/c"}, []Listener{{Name: "SSL", Protocol: SSL, Addr: defaultKafkaAddr, Host: "localhost",
+			Port: 9092, ClientAuth: ClientAuthRequired, CertsDir: "/c"}}},
+		{[]string{"--certs-dir=/c", "--kafka-addr=" + defaultKafkaAddr},
+			[]Listener{{Name: "PLAINTEXT", Protocol: Plaintext, Addr: defaultKafkaAddr, Host: "localhost", Port: 9092}}},
 	} {
 		n, _, err := load(t, c.args, nil, "")
 		if err == nil {
@@ -34,7 +36,8 @@ func TestListenerSettings(t *testing.T) {
 		}
 	}
 	n, _, _ := load(t, []string{"--config", "chronik.toml"}, nil, "certs-dir = \"/c\"\nkafka-addr = [\"h:1\", \"ssl://h:2\"]\n")
-	if got := n.Listeners(); !reflect.DeepEqual(got, []Listener{plain, secured}) || n.Static()["listener.security.protocol.map"] != "PLAINTEXT:PLAINTEXT,SSL:SSL" {
+	if got := n.Listeners(); !reflect.DeepEqual(got, []Listener{plain, secured}) ||
+		n.Static()["listener.security.protocol.map"] != "PLAINTEXT:PLAINTEXT,SSL:SSL" {
 		t.Errorf("from a file: %+v, %v", got, n.Static())
 	}
 }
@@ -70,8 +73,10 @@ func TestWhoMayReadMetrics(t *testing.T) {
 		addr, certs, access string
 		want                string // "" if the settings are refused
 	}{
-		{"localhost:9644", "", "", ForEveryone}, {"0.0.0.0:9644", "", "", ForEveryone}, {"localhost:9644", "certs", "", ForLocal}, {"0.0.0.0:9644", "certs", "", ForUsers},
-		{"0.0.0.0:9644", "certs", "everyone", ForEveryone}, {"localhost:9644", "", "admins", ForAdmins}, {"0.0.0.0:9644", "", "users", ""}, {"localhost:9644", "", "root", ""}, {"0.0.0.0:9644", "", "local", ForLocal},
+		{"localhost:9644", "", "", ForEveryone}, {"0.0.0.0:9644", "", "", ForEveryone}, {"localhost:9644", "certs", "",
+			ForLocal}, {"0.0.0.0:9644", "certs", "", ForUsers},
+		{"0.0.0.0:9644", "certs", "everyone", ForEveryone}, {"localhost:9644", "", "admins", ForAdmins},
+		{"0.0.0.0:9644", "", "users", ""}, {"localhost:9644", "", "root", ""}, {"0.0.0.0:9644", "", "local", ForLocal},
 	} {
 		n := Default()
 		n.AdminAddr, n.CertsDir, n.MetricsAccess = c.addr, c.certs, c.access

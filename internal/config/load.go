@@ -25,7 +25,7 @@ func Flags(fs *pflag.FlagSet, n *Node) {
 
 const (
 	configFlag  = "config"
-	configUsage = "a file with these settings: TOML whose keys are the flags' names, or a server.properties of Kafka's"
+	configUsage = "the config file: TOML with the flag names as keys, or a Kafka server.properties"
 )
 
 // configPaths has the value of each --config.
@@ -135,7 +135,8 @@ func (n *Node) setBroker(name, value string) {
 }
 
 // asFlags are the broker configs that take the same values as their flags.
-var asFlags = []string{"num.partitions", "default.replication.factor", "auto.create.topics.enable", "broker.rack", "socket.request.max.bytes", "max.connections", "max.connections.per.ip"}
+var asFlags = []string{"num.partitions", "default.replication.factor", "auto.create.topics.enable", "broker.rack",
+	"socket.request.max.bytes", "max.connections", "max.connections.per.ip"}
 
 // SetKafka sets a broker config by Kafka's name, for programs that embed a node and have no flags.
 // A config in asFlags has the effect of its flag. Validate reports bad names and values.
@@ -158,7 +159,7 @@ func (n *Node) SetKafka(name, value string) {
 // The error says why the file can't be read or understood; the rest has been read then, for Unread.
 // Validate reports bad values and unknown keys. The warnings are for the log: they name variables
 // that look like settings and are none. These are not errors, because Kubernetes sets such
-// variables for a service named chronik. Notes names the values that have lost against others.
+// variables for a service named chronik. Notes names the values that were overridden.
 func Load(n *Node, fs *pflag.FlagSet, environ []string, readFile func(string) ([]byte, error)) (warnings []string, err error) {
 	return LoadWith(n, fs, environ, readFile, func() []string { return nil })
 }

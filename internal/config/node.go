@@ -136,7 +136,7 @@ type Limits struct {
 	ElectionTimeout, HeartbeatInterval time.Duration
 }
 
-// Node is the configuration of a node and of its place in the cluster. Set its fields, or use Flags
+// Node is the configuration of a node and of its cluster membership. Set its fields, or use Flags
 // and Load; then call Validate before anything else.
 type Node struct {
 	// NodeID is this node's id. No other node may ever use it, nor this one after it has lost its
@@ -158,18 +158,18 @@ type Node struct {
 	// AdvertisedKafkaAddr is the address that clients of the first listener are told to connect to.
 	// If empty, it is that in KafkaAddr.
 	AdvertisedKafkaAddr string
-	// OneAddress is for clients that can reach only one address: the node names one broker as the
-	// leader of every partition, and forwards requests to the real leaders.
+	// OneAddress enables single-endpoint (proxy) mode: the node advertises one broker as the leader of
+	// every partition, and forwards requests to the actual leaders.
 	OneAddress bool
 	// CertsDir is the directory of the node's certificates (package certs). If empty, connections
 	// are not encrypted.
 	CertsDir string
-	// ClientCA names a file with the authorities of clients' certificates. If empty, they are those
-	// in CertsDir. A listener with another directory uses the authorities there.
+	// ClientCA names the CA file for verifying client certificates. If empty, the CA in CertsDir is
+	// used. A listener with its own certificate directory uses the CA there.
 	ClientCA string
 	// PeerTLS protects the connections between nodes. PeerSecurity resolves an empty value.
 	PeerTLS string
-	// PeerNames are the names in nodes' certificates, for authorities that can't put the node's id
+	// PeerNames are the names in nodes' certificates, for CAs that can't put the node's id
 	// into them. Addr is the name.
 	PeerNames Peers
 	// CertificateNames has the rules that turn the subject of a client's certificate into the
@@ -182,7 +182,7 @@ type Node struct {
 	Registry API
 	// HTTP has the settings of the address for records and jobs over HTTP.
 	HTTP API
-	// Remote has the settings of the bucket.
+	// Remote has the object storage settings.
 	Remote Remote
 	// LinksDir has a file NAME.properties for each link. If empty, the node reaches no source.
 	LinksDir string
@@ -190,7 +190,7 @@ type Node struct {
 	MetricsAccess string
 	// MetricsTokenFile names a file with a bearer token that reads the metrics. It may be empty.
 	MetricsTokenFile string
-	// TrustLocal lets programs on the node's machine use parts of AdminAddr without a login.
+	// TrustLocal lets programs on the node's machine use parts of AdminAddr without authentication.
 	TrustLocal bool
 	// ConsoleAccess names the clients that may use the console. ConsoleFor returns the default.
 	ConsoleAccess string
@@ -204,8 +204,8 @@ type Node struct {
 	NumPartitions int32
 	// ReplicationFactor is that of a topic created without one. Replication resolves 0.
 	ReplicationFactor int16
-	// BootstrapUserFile names a file with the cluster's first administrators, one NAME:PASSWORD a
-	// line. It is read while the cluster never had any.
+	// BootstrapUserFile names a file with the initial administrators, one NAME:PASSWORD per line. It
+	// is read only if the cluster has never had any.
 	BootstrapUserFile string
 	// Kafka holds broker configs by Kafka's names, for example log.retention.ms. Configs set at run
 	// time take precedence.
@@ -214,8 +214,8 @@ type Node struct {
 	KafkaEnv bool
 	// Users has the passwords, by name, of the users that those variables declare.
 	Users map[string]string
-	// AuditLog is a file for refusals, logins, and changes that affect other clients. If it is
-	// empty, the node's log has the refusals and changes.
+	// AuditLog is the file for denied requests, authentications, and changes that affect other
+	// clients. If it is empty, denials and changes go to the node's log.
 	AuditLog string
 	// LogLevel is debug, info, warn or error; LogFormat text or json.
 	LogLevel, LogFormat string
@@ -241,7 +241,9 @@ func Default() *Node {
 			MaxFrameBytes: defaultMaxFrameBytes, MaxConnections: defaultMaxConnections, MaxConnectionsPerAddr: defaultMaxConnectionsPerAddr,
 			IdleTimeout: defaultIdleTimeout, RequestMemory: defaultRequestMemory,
 			RemoteMemory: 256 << 20,
-			FetchMemory:  defaultFetchMemory, ResponseMemory: defaultResponseMemory, DecodedMemory: defaultDecodedMemory, InflateMemory: defaultInflateMemory, GroupMemory: defaultGroupMemory, ProducerMemory: defaultProducerMemory, PeerMemory: defaultPeerMemory,
+			FetchMemory:  defaultFetchMemory, ResponseMemory: defaultResponseMemory, DecodedMemory: defaultDecodedMemory,
+			InflateMemory: defaultInflateMemory, GroupMemory: defaultGroupMemory,
+			ProducerMemory: defaultProducerMemory, PeerMemory: defaultPeerMemory,
 			CleanerMemory: DefaultCleanerMemory,
 			WALFileBytes:  defaultWALFileBytes, WALMaxBytes: defaultWALMaxBytes, WALCacheBytes: defaultWALCacheBytes,
 			MaxOpenFiles: defaultMaxOpenFiles, MaxExtents: mostExtents,
@@ -253,7 +255,7 @@ func Default() *Node {
 // hasID reports whether the node was given an id.
 func (n *Node) hasID() bool { return n.NodeID != 0 || n.given["node-id"] }
 
-// ID returns the node id in force: NodeID, or 1 for a node without an id and without peers.
+// ID returns the effective node id: NodeID, or 1 for a node without an id and without peers.
 func (n *Node) ID() int32 {
 	if !n.hasID() && len(n.Peers) == 0 {
 		return DefaultNodeID

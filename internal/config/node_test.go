@@ -37,7 +37,8 @@ func TestDefaultsAreASingleNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	host, port := n.Listeners()[0].Host, n.Listeners()[0].Port
-	if n.ID() != 1 || host != "localhost" || port != 9092 || n.DataDir != "./data" || len(n.Members()) != 1 || !n.AutoCreateTopics || n.AdminAddr != "localhost:9644" {
+	if n.ID() != 1 || host != "localhost" || port != 9092 || n.DataDir != "./data" || len(n.Members()) != 1 ||
+		!n.AutoCreateTopics || n.AdminAddr != "localhost:9644" {
 		t.Errorf("defaults: id %d, %s:%d, %+v", n.ID(), host, port, n)
 	}
 	if n.Replication(1) != 1 || n.Replication(2) != 2 || n.Replication(9) != 3 {
@@ -62,7 +63,9 @@ log.retention.ms = 1000
 "message.max.bytes" = 2000
 log.roll.ms = 5
 `
-	env := []string{"CHRONIK_RACK=env", "CHRONIK_ADVERTISED_KAFKA_ADDR=env:9092", "CHRONIK_KAFKA_CONFIG=log.retention.ms=2000; log.segment.bytes=2097152", "PATH=/bin", "CHRONIK_CONFIG=chronik.toml", "CHRONIK_USER=ann",
+	env := []string{"CHRONIK_RACK=env", "CHRONIK_ADVERTISED_KAFKA_ADDR=env:9092",
+		"CHRONIK_KAFKA_CONFIG=log.retention.ms=2000; log.segment.bytes=2097152", "PATH=/bin",
+		"CHRONIK_CONFIG=chronik.toml", "CHRONIK_USER=ann",
 		"CHRONIK_PORT_9092_TCP=tcp://10.0.0.1:9092"}
 	args := []string{"--advertised-kafka-addr", "flag:9093", "--peers=1@h1:5001,2@h2:5001,3@h3:5001", "--kafka-config", "log.roll.ms=7"}
 	n, warnings, err := load(t, args, env, file)
@@ -73,7 +76,8 @@ log.roll.ms = 5
 		t.Fatal(err)
 	}
 	host, port := n.Listeners()[0].Host, n.Listeners()[0].Port
-	if n.NodeID != 3 || host != "flag" || port != 9093 || n.Rack != "env" || n.AutoCreateTopics || n.Limits.IdleTimeout != 30*time.Second || n.Limits.WALFileBytes != 64<<20 {
+	if n.NodeID != 3 || host != "flag" || port != 9093 || n.Rack != "env" || n.AutoCreateTopics ||
+		n.Limits.IdleTimeout != 30*time.Second || n.Limits.WALFileBytes != 64<<20 {
 		t.Errorf("got %+v", n)
 	}
 	want := map[string]string{"log.retention.ms": "2000", "message.max.bytes": "2000", "log.roll.ms": "7", "log.segment.bytes": "2097152"}
@@ -141,7 +145,8 @@ func TestValidateListsEveryProblemAtOnce(t *testing.T) {
 	n, _, err := load(t, []string{
 		"--peers", "1@h1:5001,1@h2:5001,2@h1:5001,3@0.0.0.0:5001,4@h4:0,5@h5",
 		"--kafka-addr", "0.0.0.0:9092", "--admin-addr", "nowhere", "--data-dir", "", "--num-partitions", "0", "--log-level", "loud",
-		"--election-timeout", "soon", "--max-connections", "many", "--kafka-config", "no.such=1", "--kafka-config", "num.partitions=3", "--wal-file-bytes", "1KiB",
+		"--election-timeout", "soon", "--max-connections", "many", "--kafka-config", "no.such=1", "--kafka-config",
+		"num.partitions=3", "--wal-file-bytes", "1KiB",
 	}, []string{"CHRONIK_HEARTBEAT_INTERVAL=often"}, "")
 	if err != nil {
 		t.Fatal(err)
@@ -162,38 +167,41 @@ func TestValidateListsEveryProblemAtOnce(t *testing.T) {
 }
 
 func TestValidateOneProblem(t *testing.T) {
-	cluster := []string{"--node-id=1", "--peers=1@h1:5001,2@h2:5001", "--raft-addr=0.0.0.0:5001", "--kafka-addr=0.0.0.0:9092", "--advertised-kafka-addr=h1:9092"}
+	cluster := []string{"--node-id=1", "--peers=1@h1:5001,2@h2:5001", "--raft-addr=0.0.0.0:5001",
+		"--kafka-addr=0.0.0.0:9092", "--advertised-kafka-addr=h1:9092"}
 	with := func(args ...string) []string { return append(slices.Clone(cluster), args...) }
 	for name, c := range map[string]struct {
 		args []string
 		want []string // the flags that the error names
 	}{
-		"sound":                              {cluster, nil},
-		"sound, list without the node":       {with("--node-id=3", "--raft-addr=h3:5001"), nil},
-		"sound, advertised raft":             {with("--node-id=3", "--advertised-raft-addr=h3:5001"), nil},
-		"sound, admin off":                   {with("--admin-addr="), nil},
-		"sound, one address":                 {with("--kafka-addr=0.0.0.0:9092?mode=one-address"), nil},
-		"sound, free ports":                  {[]string{"--kafka-addr=127.0.0.1:0", "--admin-addr=127.0.0.1:0"}, nil},
-		"sound, IPv6":                        {[]string{"--kafka-addr=[::1]:9092"}, nil},
-		"sound, the first id":                {[]string{"--node-id=0", "--peers=0@h1:5001,1@h2:5001", "--raft-addr=0.0.0.0:5001", "--advertised-kafka-addr=h1:9092"}, nil},
-		"id missing, 0 is a peer":            {[]string{"--peers=0@h1:5001", "--raft-addr=h9:5001", "--advertised-kafka-addr=h9:9092"}, []string{"node-id"}},
-		"one id lower":                       {with("--node-id=-1"), []string{"node-id", "raft-addr"}},
-		"id missing":                         {[]string{"--peers=1@h1:5001", "--raft-addr=h9:5001", "--advertised-kafka-addr=h9:9092"}, []string{"node-id"}},
-		"line copied from another node":      {with("--peers=1@h1:5001,2@h2:5001", "--raft-addr=h2:5001"), []string{"raft-addr"}},
-		"id missing, line copied":            {[]string{"--peers=1@h1:5001", "--raft-addr=h1:5001", "--advertised-kafka-addr=h1:9092"}, []string{"node-id"}},
-		"raft address missing":               {with("--raft-addr="), []string{"raft-addr"}},
-		"raft address missing, advertised":   {with("--raft-addr=", "--advertised-raft-addr=h1:5001"), []string{"advertised-raft-addr", "raft-addr"}},
-		"nobody knows where it is":           {with("--node-id=3"), []string{"raft-addr"}},
-		"raft address taken by a peer":       {with("--node-id=3", "--raft-addr=h2:5001"), []string{"raft-addr"}},
-		"advertised raft taken by a peer":    {with("--node-id=3", "--advertised-raft-addr=h2:5001"), []string{"advertised-raft-addr"}},
-		"advertised raft is a wildcard":      {with("--advertised-raft-addr=0.0.0.0:5001"), []string{"advertised-raft-addr"}},
-		"duplicate id":                       {with("--peers=1@h1:5001,2@h2:5001,2@h3:5001"), []string{"peers"}},
-		"peer without id":                    {with("--peers=1@h1:5001,h2:5001"), []string{"peers"}},
-		"wildcard advertised":                {with("--advertised-kafka-addr=0.0.0.0:9092"), []string{"advertised-kafka-addr"}},
-		"wildcard IPv6 advertised":           {with("--advertised-kafka-addr=[::]:9092"), []string{"advertised-kafka-addr"}},
-		"wildcard IPv4 in IPv6 advertised":   {with("--advertised-kafka-addr=[::ffff:0.0.0.0]:9092"), []string{"advertised-kafka-addr"}},
-		"wildcard would be advertised":       {[]string{"--kafka-addr=:9092"}, []string{"advertised-kafka-addr"}},
-		"localhost would be told to others":  {[]string{"--node-id=1", "--peers=1@h1:5001,2@h2:5001", "--raft-addr=0.0.0.0:5001"}, []string{"advertised-kafka-addr"}},
+		"sound":                        {cluster, nil},
+		"sound, list without the node": {with("--node-id=3", "--raft-addr=h3:5001"), nil},
+		"sound, advertised raft":       {with("--node-id=3", "--advertised-raft-addr=h3:5001"), nil},
+		"sound, admin off":             {with("--admin-addr="), nil},
+		"sound, one address":           {with("--kafka-addr=0.0.0.0:9092?mode=one-address"), nil},
+		"sound, free ports":            {[]string{"--kafka-addr=127.0.0.1:0", "--admin-addr=127.0.0.1:0"}, nil},
+		"sound, IPv6":                  {[]string{"--kafka-addr=[::1]:9092"}, nil},
+		"sound, the first id": {[]string{"--node-id=0", "--peers=0@h1:5001,1@h2:5001",
+			"--raft-addr=0.0.0.0:5001", "--advertised-kafka-addr=h1:9092"}, nil},
+		"id missing, 0 is a peer":          {[]string{"--peers=0@h1:5001", "--raft-addr=h9:5001", "--advertised-kafka-addr=h9:9092"}, []string{"node-id"}},
+		"one id lower":                     {with("--node-id=-1"), []string{"node-id", "raft-addr"}},
+		"id missing":                       {[]string{"--peers=1@h1:5001", "--raft-addr=h9:5001", "--advertised-kafka-addr=h9:9092"}, []string{"node-id"}},
+		"line copied from another node":    {with("--peers=1@h1:5001,2@h2:5001", "--raft-addr=h2:5001"), []string{"raft-addr"}},
+		"id missing, line copied":          {[]string{"--peers=1@h1:5001", "--raft-addr=h1:5001", "--advertised-kafka-addr=h1:9092"}, []string{"node-id"}},
+		"raft address missing":             {with("--raft-addr="), []string{"raft-addr"}},
+		"raft address missing, advertised": {with("--raft-addr=", "--advertised-raft-addr=h1:5001"), []string{"advertised-raft-addr", "raft-addr"}},
+		"nobody knows where it is":         {with("--node-id=3"), []string{"raft-addr"}},
+		"raft address taken by a peer":     {with("--node-id=3", "--raft-addr=h2:5001"), []string{"raft-addr"}},
+		"advertised raft taken by a peer":  {with("--node-id=3", "--advertised-raft-addr=h2:5001"), []string{"advertised-raft-addr"}},
+		"advertised raft is a wildcard":    {with("--advertised-raft-addr=0.0.0.0:5001"), []string{"advertised-raft-addr"}},
+		"duplicate id":                     {with("--peers=1@h1:5001,2@h2:5001,2@h3:5001"), []string{"peers"}},
+		"peer without id":                  {with("--peers=1@h1:5001,h2:5001"), []string{"peers"}},
+		"wildcard advertised":              {with("--advertised-kafka-addr=0.0.0.0:9092"), []string{"advertised-kafka-addr"}},
+		"wildcard IPv6 advertised":         {with("--advertised-kafka-addr=[::]:9092"), []string{"advertised-kafka-addr"}},
+		"wildcard IPv4 in IPv6 advertised": {with("--advertised-kafka-addr=[::ffff:0.0.0.0]:9092"), []string{"advertised-kafka-addr"}},
+		"wildcard would be advertised":     {[]string{"--kafka-addr=:9092"}, []string{"advertised-kafka-addr"}},
+		"localhost would be told to others": {[]string{"--node-id=1", "--peers=1@h1:5001,2@h2:5001",
+			"--raft-addr=0.0.0.0:5001"}, []string{"advertised-kafka-addr"}},
 		"kafka and admin on one port":        {[]string{"--admin-addr=localhost:9092"}, []string{"admin-addr"}},
 		"kafka and raft on one port":         {with("--raft-addr=0.0.0.0:9092"), []string{"raft-addr"}},
 		"wildcard and localhost on one port": {with("--admin-addr=localhost:9092"), []string{"admin-addr"}},

@@ -27,28 +27,33 @@ const OAuthBearer = "OAUTHBEARER"
 func oauthDefs() []*Def {
 	return []*Def{
 		{Name: OAuthKeys, Type: String, NullDefault: true, ReadOnly: true, check: keysAddress,
-			Doc: "Where the public keys of the identity provider are (JWKS): https://host/path or file:///path. With it, " + OAuthIssuer + " and " + OAuthAudience + ", clients can log in by " + OAuthBearer + "."},
+			Doc: "The URL of the identity provider's public keys (JWKS): https://host/path or file:///path. " +
+				"Together with " + OAuthIssuer + " and " + OAuthAudience + ", it enables authentication with " +
+				OAuthBearer + "."},
 		{Name: OAuthIssuer, Type: String, NullDefault: true, ReadOnly: true,
-			Doc: "The issuer that a token must name in its claim iss."},
+			Doc: "The expected issuer, which a token's iss claim must match."},
 		{Name: OAuthAudience, Type: List, ReadOnly: true,
-			Doc: "The accepted audiences of a token: one of them must be in its claim aud, or be the client_id of an access token of Amazon Cognito, which has no aud."},
+			Doc: "The accepted audiences. A token's aud claim must contain one of them. Amazon Cognito access tokens " +
+				"have no aud, so their client_id is checked instead."},
 		{Name: OAuthUserClaim, Type: String, Default: "sub", ReadOnly: true, check: claim,
-			Doc: "The claim of a token that has the user's name."},
+			Doc: "The token claim that contains the user name."},
 		{Name: OAuthSkew, Type: Int, Default: "30", Min: 0, Max: 300, ReadOnly: true,
-			Doc: "How far the clocks of the node and of the identity provider may differ, in seconds."},
+			Doc: "The allowed clock skew between the node and the identity provider, in seconds."},
 		{Name: OAuthRefresh, Type: Long, Default: "3600000", Min: 10_000, Max: math.MaxInt64, ReadOnly: true,
-			Doc: "How often the identity provider's keys are loaded again, in milliseconds. They are also loaded when a token names a key that is not among them, and from a file every minute."},
+			Doc: "The JWKS refresh interval, in milliseconds. The keys are also refreshed when a token refers to an " +
+				"unknown key, and every minute if they come from a file."},
 		{Name: OAuthBackoff, Type: Long, Default: "100", Min: 1, Max: 3_600_000, ReadOnly: true,
-			Doc: "How long the node waits before it tries again to load the identity provider's keys, in milliseconds. The time doubles with each failure."},
+			Doc: "The initial backoff after a failed JWKS request, in milliseconds. It doubles with each failure."},
 		{Name: OAuthMaxBackoff, Type: Long, Default: "10000", Min: 1, Max: 3_600_000, ReadOnly: true,
-			Doc: "The longest time that the node waits before it tries again to load the identity provider's keys, in milliseconds."},
+			Doc: "The maximum backoff after a failed JWKS request, in milliseconds."},
 	}
 }
 
-var keysAddress = &rule{accepts: "an address such as https://login.example.com/keys or file:///etc/chronik/keys.json", holds: func(value string) bool {
-	u, err := url.Parse(strings.TrimSpace(value))
-	return err == nil && (u.Scheme == "https" && u.Host != "" || u.Scheme == "file" && u.Host == "" && path.IsAbs(u.Path))
-}}
+var keysAddress = &rule{accepts: "an address such as https://login.example.com/keys or file:///etc/chronik/keys.json",
+	holds: func(value string) bool {
+		u, err := url.Parse(strings.TrimSpace(value))
+		return err == nil && (u.Scheme == "https" && u.Host != "" || u.Scheme == "file" && u.Host == "" && path.IsAbs(u.Path))
+	}}
 
 var claim = &rule{accepts: "the name of a claim", holds: func(value string) bool { return strings.TrimSpace(value) != "" }}
 
@@ -68,6 +73,6 @@ func (v *validator) oauth() {
 	}
 }
 
-// TakesTokens reports whether clients can log in by OAUTHBEARER on this node. The configuration has
+// TakesTokens reports whether clients can authenticate with OAUTHBEARER on this node. The configuration has
 // been validated.
 func (n *Node) TakesTokens() bool { return strings.TrimSpace(n.Kafka[OAuthKeys]) != "" }

@@ -44,8 +44,8 @@ func (p Port) Local() bool {
 	return err == nil && loopback(host)
 }
 
-// TrustsLocal reports whether this is an AdminPort that serves profiles, or more, to programs on
-// the node's machine because they are there.
+// TrustsLocal reports whether this is an AdminPort that serves at least profiles to local clients
+// without authentication.
 func (p Port) TrustsLocal() bool {
 	host, _, err := splitAddr(p.Addr)
 	return err == nil && p.Name == AdminPort && !p.NoLocalTrust &&
@@ -95,11 +95,11 @@ func (n *Node) Ports() (ports []Port) {
 	return ports
 }
 
-// AdmitsStrangers reports whether any program that reaches the port for other nodes can join the
+// AllowsUnauthenticatedPeers reports whether any process that reaches the peer port can join the
 // cluster through this node.
 func (n *Node) AdmitsStrangers() bool { return admitsStrangers(n.Ports()) }
 
-// AdmitsStrangers is Node.AdmitsStrangers for a node that has told its NodePorts.
+// AllowsUnauthenticatedPeers is like the method of Node, for the NodePorts that a node has reported.
 func AdmitsStrangers(ports string) bool { return admitsStrangers(ParsePorts(ports)) }
 
 func admitsStrangers(ports []Port) bool {

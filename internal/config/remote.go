@@ -18,7 +18,7 @@ const (
 // restoreNewest is the value of a bare --restore.
 const restoreNewest = "newest"
 
-// Remote holds the settings of the bucket.
+// Remote holds the object storage settings.
 type Remote struct {
 	// URL names the cluster's bucket (package objstore). If empty, there is none.
 	URL string
@@ -32,10 +32,18 @@ type Remote struct {
 
 func remoteSettings() []setting {
 	return []setting{
-		text("remote-url", "url", "the bucket for tiered storage and backups, the same on all nodes: s3://bucket/prefix, gs://bucket/prefix, azblob://container/prefix or file:///directory", func(n *Node) *string { return &n.Remote.URL }),
-		text("restore", "backup", "begin a new cluster with a backup, as in --restore=NAME, or without a name with the newest state in the bucket; a restored cluster ignores it", func(n *Node) *string { return &n.Remote.Restore }),
-		text("restore-from", "url", "with --restore: the bucket of the original cluster, which is only read", func(n *Node) *string { return &n.Remote.RestoreFrom }),
-		boolean("take-over", "with --restore: take --remote-url over from the original cluster, which must be gone; without it: accept an empty bucket in place of a lost one", func(n *Node) *bool { return &n.Remote.TakeOver }),
+		text("remote-url", "url", "the object storage URL for tiered storage and backups, the same on all nodes: "+
+			"s3://bucket/prefix, gs://bucket/prefix, azblob://container/prefix or file:///directory",
+			func(n *Node) *string { return &n.Remote.URL }),
+		text("restore", "backup", "bootstrap a new cluster from a backup (--restore=NAME) or, without a name, from "+
+			"the latest state in object storage; ignored once the cluster is restored",
+			func(n *Node) *string { return &n.Remote.Restore }),
+		text("restore-from", "url",
+			"with --restore: the original cluster's object storage URL, which is accessed read-only",
+			func(n *Node) *string { return &n.Remote.RestoreFrom }),
+		boolean("take-over", "with --restore: take ownership of --remote-url from the original cluster, which must be "+
+			"gone; without --restore: accept an empty bucket to replace a lost one",
+			func(n *Node) *bool { return &n.Remote.TakeOver }),
 	}
 }
 
@@ -46,7 +54,8 @@ func (v *validator) remote() {
 	case r.Restore == "" && r.RestoreFrom != "":
 		v.bad("restore-from", "needs --restore=NAME, or --restore for the newest state")
 	case r.Restore != "" && r.TakeOver == (r.RestoreFrom != ""):
-		v.bad("restore", "needs either --take-over, if the original cluster is gone, or --restore-from with its bucket and a new --remote-url")
+		v.bad("restore", "needs either --take-over, if the original cluster is gone, or --restore-from with its "+
+			"bucket and a new --remote-url")
 	case r.URL != "" && r.URL == r.RestoreFrom:
 		v.bad("restore-from", "is the same as --remote-url: give the new cluster another prefix")
 	}
@@ -63,21 +72,24 @@ func remoteMemory(n *Node) int64 {
 func remoteDefs() []*Def {
 	return []*Def{
 		{Name: RemoteSystem, Type: Boolean, Default: "false", ReadOnly: true,
-			Doc: "Whether the node has a bucket. Only --remote-url decides that."},
+			Doc: "Whether object storage is configured on the node. This is determined by --remote-url alone."},
 		{Name: RemoteCopyRate, Type: Long, Default: longMax, Min: 1, Max: maxLong,
-			Doc: "The most bytes a second that this node writes to the bucket."},
+			Doc: "This node's maximum upload rate to object storage, in bytes per second."},
 		{Name: RemoteFetchRate, Type: Long, Default: longMax, Min: 1, Max: maxLong,
-			Doc: "The most bytes a second that this node reads from the bucket."},
+			Doc: "This node's maximum download rate from object storage, in bytes per second."},
 		{Name: RemoteFetchWait, Type: Int, Default: "500", Min: 1, Max: maxInt,
-			Doc: "The least time that a fetch waits for a download from the bucket if it has no other records to return, in milliseconds. The download goes on after the fetch has ended."},
+			Doc: "The minimum time that a fetch waits for object storage if it has no other records to return, in " +
+				"milliseconds. The download continues after the fetch returns."},
 		{Name: RemoteTaskInterval, Type: Long, Default: "30000", Min: 1, Max: maxLong, ReadOnly: true,
-			Doc: "How often a node checks the bucket, and the controller saves changed metadata there, in milliseconds. Less than a second counts as a second."},
+			Doc: "How often each node checks object storage and the controller uploads changed metadata, in " +
+				"milliseconds. Values below one second are rounded up to it."},
 		{Name: UploadInterval, Type: Long, Default: "3600000", Min: 1000, Max: maxLong,
-			Doc: "How long the records of a tiered topic wait for their upload if they fill no object, in milliseconds. If all nodes are lost, the bucket may lack the records of this last period."},
+			Doc: "How long a tiered topic's records wait to be uploaded if they do not fill an object, in " +
+				"milliseconds. If all nodes are lost, records from the last interval may be missing from object storage."},
 		{Name: BackupInterval, Type: Long, Default: "0", Min: 0, Max: maxLong, ForAll: true,
-			Doc: "How often the cluster makes a backup by itself, in milliseconds. 0 turns this off."},
+			Doc: "The interval between automatic backups, in milliseconds. 0 disables them."},
 		{Name: BackupKeep, Type: Int, Default: "7", Min: 1, Max: 1000, ForAll: true,
-			Doc: "How many of the backups that the cluster makes by itself (backup.interval.ms) are kept. Those that users have made stay until they are deleted."},
+			Doc: "The number of automatic backups (backup.interval.ms) to retain. Manual backups are kept until you delete them."},
 	}
 }
 
@@ -91,7 +103,8 @@ func CheckTiering(have, want map[string]string, l Layers) error {
 	switch was, is := old.Bool(RemoteEnable), v.Bool(RemoteEnable); {
 	case was && !is && !v.Bool("remote.log.delete.on.disable"):
 		return refuse(RemoteEnable, "It is invalid to disable remote storage without deleting remote data. "+
-			"remote.log.copy.disable=true keeps the records and ends the uploads; remote.storage.enable=false with remote.log.delete.on.disable=true deletes them")
+			"remote.log.copy.disable=true keeps the records and ends the uploads; remote.storage.enable=false with "+
+			"remote.log.delete.on.disable=true deletes them")
 	case !is:
 		return nil
 	case !was && l.BrokerValue(RemoteSystem) != "true":

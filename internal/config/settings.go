@@ -9,8 +9,7 @@ import (
 	"time"
 )
 
-// setting is one thing that an operator may set: a flag, a CHRONIK_ variable and a key of the file,
-// all of one name.
+// setting is a node setting. Its flag, its CHRONIK_ variable and its config file key share one name.
 type setting struct {
 	name   string // of the flag and of the file's key
 	kind   string // the form of a value, for the help; "" for a switch
@@ -45,44 +44,95 @@ func settingNamed(name string) setting {
 
 func clusterSettings() []setting {
 	return []setting{
-		integer("node-id", "this node's id, from 0; required with --peers", 0, 0, func(n *Node) *int32 { return &n.NodeID }).
+		integer("node-id", "this node's id, 0 or greater; required with --peers", 0, 0, func(n *Node) *int32 { return &n.NodeID }).
 			checked("", nil), // Validate knows whether the node needs one
-		{name: "peers", kind: "id@host:port,...", usage: "the nodes that form the cluster, for example 1@h1:5001,2@h2:5001,3@h3:5001; this node may be among them",
-			set: func(n *Node, v string) (err error) { n.Peers, err = parsePeers(v); return err }, get: func(n *Node) string { return n.Peers.String() }},
-		text("raft-addr", "host:port", "the address to listen on for other nodes, for example 0.0.0.0:5001; required with --peers", func(n *Node) *string { return &n.RaftAddr }),
-		text("advertised-raft-addr", "host:port", "the address at which other nodes reach this one; if unset, its address in --peers, else --raft-addr", func(n *Node) *string { return &n.AdvertisedRaftAddr }),
-		text("kafka-addr", "host:port", "the address to listen on for Kafka clients: host:port, or ssl://host:port for TLS, or sasl_ssl://host:port for TLS with logins; may be repeated for several listeners, with options such as ?name=public&advertised=host:port", func(n *Node) *string { return &n.KafkaAddr }).
+		{name: "peers", kind: "id@host:port,...",
+			usage: "the cluster's initial members, for example 1@h1:5001,2@h2:5001,3@h3:5001; may include this node",
+			set:   func(n *Node, v string) (err error) { n.Peers, err = parsePeers(v); return err },
+			get:   func(n *Node) string { return n.Peers.String() }},
+		text("raft-addr", "host:port",
+			"the listen address for inter-node traffic, for example 0.0.0.0:5001; required with --peers",
+			func(n *Node) *string { return &n.RaftAddr }),
+		text("advertised-raft-addr", "host:port",
+			"the address advertised to other nodes; defaults to this node's entry in --peers, or else --raft-addr",
+			func(n *Node) *string { return &n.AdvertisedRaftAddr }),
+		text("kafka-addr", "host:port", "the listen address for Kafka clients: host:port, ssl://host:port for TLS, or "+
+			"sasl_ssl://host:port for TLS with SASL authentication; repeat it for multiple listeners, with options "+
+			"such as ?name=public&advertised=host:port", func(n *Node) *string { return &n.KafkaAddr }).
 			joined(addListeners),
-		text("advertised-kafka-addr", "host:port", "the address that clients of the first listener are told to connect to; if unset, that in --kafka-addr", func(n *Node) *string { return &n.AdvertisedKafkaAddr }),
-		boolean("one-address", "name one node as the leader of every partition and forward requests to the real leaders, for clients that can reach only one address", func(n *Node) *bool { return &n.OneAddress }),
-		text("certs-dir", "dir", "the directory of the node's certificates (chronik cert makes them); with it, connections between nodes and the default --kafka-addr need certificates", func(n *Node) *string { return &n.CertsDir }),
-		text("client-ca", "file", "the authorities whose certificates admit clients; if unset, ca.crt in --certs-dir", func(n *Node) *string { return &n.ClientCA }),
-		word("peer-tls", "value", "whether connections between nodes need certificates: off, optional or required; if unset, required with --certs-dir", func(n *Node) *string { return &n.PeerTLS }),
-		{name: "peer-names", kind: "id@name,...", usage: "the names in the nodes' certificates, for certificates that chronik cert has not made",
-			set: func(n *Node, v string) (err error) { n.PeerNames, err = parsePeers(v); return err }, get: func(n *Node) string { return n.PeerNames.String() }},
-		text("certificate-names", "rules", "how the subject of a client's certificate becomes the client's name: rules as in Kafka's ssl.principal.mapping.rules; if unset, it is the subject", func(n *Node) *string { return &n.CertificateNames }),
-		text("admin-addr", "host:port", "the address that serves metrics, health and readiness over HTTP; empty turns them off", func(n *Node) *string { return &n.AdminAddr }),
-		word("metrics-access", "who", "the readers of metrics: everyone, users, admins, or local for users and programs on this machine; if unset, users with --certs-dir and an --admin-addr that others reach, local with certificates or logins and a loopback --admin-addr, else everyone", func(n *Node) *string { return &n.MetricsAccess }),
-		text("metrics-token-file", "file", "a file with a bearer token that reads the metrics and nothing else", func(n *Node) *string { return &n.MetricsTokenFile }),
-		boolean("trust-local", "let programs on this machine use the console, metrics and profiles without a login where other settings allow it; set it to false if a proxy runs on this machine", func(n *Node) *bool { return &n.TrustLocal }),
-		word("console-access", "who", "the clients that may use the console on --admin-addr: everyone, users (with a login) or off; if unset, everyone if only this machine reaches --admin-addr and there is a --kafka-addr without TLS and logins, else users", func(n *Node) *string { return &n.ConsoleAccess }),
-		text("schema-registry-addr", "host:port", "the address that serves the schema registry over HTTP, such as localhost:8081; if unset, it is off", func(n *Node) *string { return &n.Registry.Addr }),
-		word("schema-registry-access", "who", "the clients that may use the schema registry: everyone, or users (with a login); if unset, everyone if they also reach a --kafka-addr without logins, else users", func(n *Node) *string { return &n.Registry.Access }),
-		text("http-addr", "host:port", "the address at which programs write, read and take jobs over HTTP, such as localhost:8082; if unset, it is off", func(n *Node) *string { return &n.HTTP.Addr }),
-		word("http-access", "who", "the clients that may use --http-addr: everyone, or users (with a login); if unset, everyone if they also reach a --kafka-addr without logins, else users", func(n *Node) *string { return &n.HTTP.Access }),
-		text("data-dir", "dir", "the directory that holds the node's data", func(n *Node) *string { return &n.DataDir }),
-		text("bootstrap-user-file", "file", "the first administrators, one NAME:PASSWORD a line; they are created once in the life of the cluster", func(n *Node) *string { return &n.BootstrapUserFile }),
-		text("rack", "name", "the rack or zone of this node; the replicas of a partition are spread over racks", func(n *Node) *string { return &n.Rack }),
-		boolean("auto-create-topics", "create a topic when a client asks for one that does not exist", func(n *Node) *bool { return &n.AutoCreateTopics }),
-		integer("num-partitions", "partitions of a topic that is created without a number of partitions", 1, MaxPartitionsPerTopic, func(n *Node) *int32 { return &n.NumPartitions }),
-		integer("replication-factor", "replicas of a topic that is created without a replication factor; 0 means three, or one on each node if there are fewer nodes", 0, math.MaxInt16,
+		text("advertised-kafka-addr", "host:port",
+			"the address advertised to clients of the first listener; defaults to its address in --kafka-addr",
+			func(n *Node) *string { return &n.AdvertisedKafkaAddr }),
+		boolean("one-address", "single-endpoint (proxy) mode, for clients that can reach only one address: "+
+			"advertise one node as the leader of every partition and forward requests to the actual leaders",
+			func(n *Node) *bool { return &n.OneAddress }),
+		text("certs-dir", "dir", "the directory with the node's TLS certificates (see chronik cert); "+
+			"enables mTLS between nodes and on the default --kafka-addr", func(n *Node) *string { return &n.CertsDir }),
+		text("client-ca", "file",
+			"the CA certificates for verifying client certificates; defaults to ca.crt in --certs-dir",
+			func(n *Node) *string { return &n.ClientCA }),
+		word("peer-tls", "value", "mTLS between nodes: off, optional or required; defaults to required with --certs-dir",
+			func(n *Node) *string { return &n.PeerTLS }),
+		{name: "peer-names", kind: "id@name,...",
+			usage: "the name in each node's certificate, for certificates not issued by chronik cert",
+			set:   func(n *Node, v string) (err error) { n.PeerNames, err = parsePeers(v); return err },
+			get:   func(n *Node) string { return n.PeerNames.String() }},
+		text("certificate-names", "rules", "rules that map a client certificate's subject to a principal name, as in "+
+			"Kafka's ssl.principal.mapping.rules; by default the name is the subject",
+			func(n *Node) *string { return &n.CertificateNames }),
+		text("admin-addr", "host:port",
+			"the HTTP listen address for metrics, health and readiness checks; an empty value disables them",
+			func(n *Node) *string { return &n.AdminAddr }),
+		word("metrics-access", "who", "who may read metrics: everyone, users, admins, or local (users, plus any "+
+			"client on this machine); defaults to users with --certs-dir and a non-loopback --admin-addr, to local "+
+			"with TLS or authentication and a loopback --admin-addr, and otherwise to everyone",
+			func(n *Node) *string { return &n.MetricsAccess }),
+		text("metrics-token-file", "file", "a file with a bearer token that grants access to metrics only",
+			func(n *Node) *string { return &n.MetricsTokenFile }),
+		boolean("trust-local", "allow clients on this machine to use the console, metrics and profiles without "+
+			"authentication, where other settings permit; set it to false if a proxy runs on this machine",
+			func(n *Node) *bool { return &n.TrustLocal }),
+		word("console-access", "who", "who may use the web console on --admin-addr: everyone, users (authenticated) "+
+			"or off; defaults to everyone if --admin-addr is local-only and a --kafka-addr has neither TLS nor "+
+			"authentication, and otherwise to users", func(n *Node) *string { return &n.ConsoleAccess }),
+		text("schema-registry-addr", "host:port",
+			"the HTTP listen address of the schema registry, such as localhost:8081; disabled by default",
+			func(n *Node) *string { return &n.Registry.Addr }),
+		word("schema-registry-access", "who", "who may use the schema registry: everyone or users (authenticated); "+
+			"defaults to everyone if its clients can also reach an unauthenticated --kafka-addr, and otherwise to users",
+			func(n *Node) *string { return &n.Registry.Access }),
+		text("http-addr", "host:port", "the listen address of the HTTP API for producing, consuming and job queues, "+
+			"such as localhost:8082; disabled by default", func(n *Node) *string { return &n.HTTP.Addr }),
+		word("http-access", "who", "who may use --http-addr: everyone or users (authenticated); "+
+			"defaults to everyone if its clients can also reach an unauthenticated --kafka-addr, and otherwise to users",
+			func(n *Node) *string { return &n.HTTP.Access }),
+		text("data-dir", "dir", "the node's data directory", func(n *Node) *string { return &n.DataDir }),
+		text("bootstrap-user-file", "file",
+			"a file with the initial administrators, one NAME:PASSWORD per line; they are created only once per cluster",
+			func(n *Node) *string { return &n.BootstrapUserFile }),
+		text("rack", "name", "this node's rack or availability zone, for rack-aware replica placement",
+			func(n *Node) *string { return &n.Rack }),
+		boolean("auto-create-topics", "create a missing topic automatically when a client requests it",
+			func(n *Node) *bool { return &n.AutoCreateTopics }),
+		integer("num-partitions", "the default partition count for new topics", 1, MaxPartitionsPerTopic,
+			func(n *Node) *int32 { return &n.NumPartitions }),
+		integer("replication-factor",
+			"the default replication factor for new topics; 0 means three, or the number of nodes if that is lower", 0,
+			math.MaxInt16,
 			func(n *Node) *int16 { return &n.ReplicationFactor }),
-		{name: kafkaSetting, kind: "name=value", usage: "a broker config under Kafka's name, for example log.retention.ms=1h; may be repeated", set: setKafka, get: func(*Node) string { return "" }},
-		boolean("kafka-env", "read the variables of Kafka's container images, such as KAFKA_LISTENERS", func(n *Node) *bool { return &n.KafkaEnv }),
-		oneOf("log-level", "level", "the least severe lines that are logged", []string{"debug", "info", "warn", "error"}, func(n *Node) *string { return &n.LogLevel }).
+		{name: kafkaSetting, kind: "name=value",
+			usage: "set a Kafka broker config, for example log.retention.ms=1h; may be repeated", set: setKafka,
+			get: func(*Node) string { return "" }},
+		boolean("kafka-env", "read the environment variables of Kafka's container images, such as KAFKA_LISTENERS",
+			func(n *Node) *bool { return &n.KafkaEnv }),
+		oneOf("log-level", "level", "the minimum severity to log", []string{"debug", "info", "warn", "error"},
+			func(n *Node) *string { return &n.LogLevel }).
 			alias("warning", "warn"),
-		text("audit-log", "file", "a file for refusals, logins, and changes that affect other clients; if unset, the log has the refusals and changes", func(n *Node) *string { return &n.AuditLog }),
-		oneOf("log-format", "format", "the format of log lines", []string{"text", "json"}, func(n *Node) *string { return &n.LogFormat }),
+		text("audit-log", "file", "the audit log file, which records denied requests, authentications, and changes "+
+			"that affect other clients; if unset, denials and changes go to the server log",
+			func(n *Node) *string { return &n.AuditLog }),
+		oneOf("log-format", "format", "the log output format", []string{"text", "json"},
+			func(n *Node) *string { return &n.LogFormat }),
 	}
 }
 
@@ -95,12 +145,18 @@ const (
 func limitSettings() []setting {
 	return []setting{
 		// A request must have room for the largest batch.
-		size("max-request-bytes", "the largest Kafka request", leastRequestBytes, mostRequestBytes, func(n *Node) *int64 { return &n.Limits.MaxFrameBytes }),
-		integer("max-connections", "the most connections of Kafka clients", 1, 0, func(n *Node) *int { return &n.Limits.MaxConnections }),
-		integer("max-connections-per-addr", "the most connections of Kafka clients from one IP address", 1, 0, func(n *Node) *int { return &n.Limits.MaxConnectionsPerAddr }),
-		duration("idle-timeout", "close a Kafka connection after this long without a request; a connection that waits for a response is not idle", leastIdleTimeout,
+		size("max-request-bytes", "the maximum size of a Kafka request", leastRequestBytes, mostRequestBytes,
+			func(n *Node) *int64 { return &n.Limits.MaxFrameBytes }),
+		integer("max-connections", "the maximum number of Kafka client connections", 1, 0,
+			func(n *Node) *int { return &n.Limits.MaxConnections }),
+		integer("max-connections-per-addr", "the maximum number of Kafka client connections per IP address", 1, 0,
+			func(n *Node) *int { return &n.Limits.MaxConnectionsPerAddr }),
+		duration("idle-timeout", "close a Kafka connection after this long without a request; a connection that waits "+
+			"for a response is not idle", leastIdleTimeout,
 			func(n *Node) *time.Duration { return &n.Limits.IdleTimeout }),
-		{name: "memory-limit", kind: "bytes", limits: span(MinMemory, 0, FormatBytes), usage: "the memory that the process may use; limits that are not set are reduced to fit into it; if unset, the memory of the machine or its control group" + unitsUsage,
+		{name: "memory-limit", kind: "bytes", limits: span(MinMemory, 0, FormatBytes),
+			usage: "the memory limit of the process; default limits are scaled down to fit it; " +
+				"defaults to the machine's memory or the cgroup limit" + unitsUsage,
 			set: func(n *Node, v string) (err error) { n.Limits.MemoryLimit, err = ParseBytes(v); return err },
 			get: func(n *Node) string {
 				if n.Limits.MemoryLimit == 0 {
@@ -108,17 +164,29 @@ func limitSettings() []setting {
 				}
 				return FormatBytes(n.Limits.MemoryLimit)
 			}},
-		size("request-memory", "the memory for requests in progress; while it is used up, the node reads nothing from its clients", 16<<20, 0, func(n *Node) *int64 { return &n.Limits.RequestMemory }),
+		size("request-memory",
+			"the memory budget for in-flight requests; the node stops reading from clients while it is exhausted",
+			16<<20, 0, func(n *Node) *int64 { return &n.Limits.RequestMemory }),
 		// A file must have room for the largest entry and the headers of its records.
-		size("wal-file-bytes", "the size of one file of the write-ahead log", 2*MaxBatchBytes, 0, func(n *Node) *int64 { return &n.Limits.WALFileBytes }),
-		size("wal-max-bytes", "the size that the write-ahead log is kept within, unless partitions still need more of it", 0, 0, func(n *Node) *int64 { return &n.Limits.WALMaxBytes }).
-			checked("at least twice --wal-file-bytes", func(n *Node) string { return checkRange(n.Limits.WALMaxBytes, 2*n.Limits.WALFileBytes, 0) }),
-		size("wal-cache-bytes", "the memory for recent entries of the write-ahead log", 1<<20, 0, func(n *Node) *int64 { return &n.Limits.WALCacheBytes }),
-		size("remote-memory", "with --remote-url: the memory for records on their way to and from the bucket", 8<<20, 0, func(n *Node) *int64 { return &n.Limits.RemoteMemory }),
-		integer("max-open-files", "the most segment files open at a time", 16, 0, func(n *Node) *int { return &n.Limits.MaxOpenFiles }),
-		duration("election-timeout", "how long followers wait to hear from their leader before they elect another", 0, func(n *Node) *time.Duration { return &n.Limits.ElectionTimeout }).
+		size("wal-file-bytes", "the size of each write-ahead log file", 2*MaxBatchBytes, 0,
+			func(n *Node) *int64 { return &n.Limits.WALFileBytes }),
+		size("wal-max-bytes",
+			"the soft limit on the size of the write-ahead log; exceeded only while partitions still need its entries",
+			0, 0, func(n *Node) *int64 { return &n.Limits.WALMaxBytes }).
+			checked("at least twice --wal-file-bytes",
+				func(n *Node) string { return checkRange(n.Limits.WALMaxBytes, 2*n.Limits.WALFileBytes, 0) }),
+		size("wal-cache-bytes", "the cache size for recent write-ahead log entries", 1<<20, 0,
+			func(n *Node) *int64 { return &n.Limits.WALCacheBytes }),
+		size("remote-memory", "with --remote-url: the memory budget for object storage uploads and downloads", 8<<20, 0,
+			func(n *Node) *int64 { return &n.Limits.RemoteMemory }),
+		integer("max-open-files", "the maximum number of open segment files", 16, 0,
+			func(n *Node) *int { return &n.Limits.MaxOpenFiles }),
+		duration("election-timeout",
+			"how long a Raft follower waits to hear from its leader before it starts an election", 0,
+			func(n *Node) *time.Duration { return &n.Limits.ElectionTimeout }).
 			checked("at least three times --heartbeat-interval", checkElectionTimeout),
-		duration("heartbeat-interval", "how often a leader tells its followers that it is alive", 10*time.Millisecond, func(n *Node) *time.Duration { return &n.Limits.HeartbeatInterval }),
+		duration("heartbeat-interval", "the interval between a Raft leader's heartbeats to its followers",
+			10*time.Millisecond, func(n *Node) *time.Duration { return &n.Limits.HeartbeatInterval }),
 	}
 }
 
@@ -127,7 +195,8 @@ func checkElectionTimeout(n *Node) string {
 	if l.ElectionTimeout >= 3*l.HeartbeatInterval {
 		return ""
 	}
-	return fmt.Sprintf("%s is too short: at least three times --heartbeat-interval %s, or followers depose leaders that are alive", l.ElectionTimeout, l.HeartbeatInterval)
+	return fmt.Sprintf("%s is too short: at least three times --heartbeat-interval %s, or followers will replace "+
+		"healthy leaders", l.ElectionTimeout, l.HeartbeatInterval)
 }
 
 // joined returns the setting with another join.
@@ -191,7 +260,8 @@ func boolean(name, usage string, field func(*Node) *bool) setting {
 
 // integer is a whole number of at most 32 bits, from least to most, or from least on if most is 0.
 func integer[T int | int32 | int16](name, usage string, least, most int64, field func(*Node) *T) setting {
-	return setting{name: name, kind: "int", usage: usage, limits: span(least, most, func(i int64) string { return strconv.FormatInt(i, 10) }),
+	return setting{name: name, kind: "int", usage: usage, limits: span(least, most,
+		func(i int64) string { return strconv.FormatInt(i, 10) }),
 		get:   func(n *Node) string { return strconv.Itoa(int(*field(n))) },
 		check: func(n *Node) string { return checkRange(int64(*field(n)), least, most) },
 		set: func(n *Node, v string) error {
@@ -205,7 +275,8 @@ func integer[T int | int32 | int16](name, usage string, least, most int64, field
 }
 
 func duration(name, usage string, least time.Duration, field func(*Node) *time.Duration) setting {
-	return setting{name: name, kind: "duration", usage: usage, limits: "at least " + least.String(), get: func(n *Node) string { return field(n).String() },
+	return setting{name: name, kind: "duration", usage: usage, limits: "at least " + least.String(),
+		get: func(n *Node) string { return field(n).String() },
 		check: func(n *Node) string {
 			if *field(n) < least {
 				return fmt.Sprintf("%s is too short: at least %s", *field(n), least)
@@ -221,7 +292,7 @@ func duration(name, usage string, least time.Duration, field func(*Node) *time.D
 		}}
 }
 
-const unitsUsage = " (KiB, MiB, GiB, or KB, MB, GB for thousands, may follow the number)"
+const unitsUsage = " (accepts the suffixes KiB, MiB, GiB, or decimal KB, MB, GB)"
 
 // size is a number of bytes from least to most, or from least on if most is 0. A unit may follow
 // the number (ParseBytes).

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The configs of share groups (KIP-932) and of their dead letters (KIP-1191).
+// The configs of share groups (KIP-932) and of their dead-letter queues (KIP-1191).
 const (
 	ShareSessionTimeout    = "share.session.timeout.ms"
 	ShareHeartbeatInterval = "share.heartbeat.interval.ms"
@@ -32,28 +32,32 @@ const (
 // bounds.
 func shareDefs(kind string) (defs []*Def) {
 	bounded := map[string]string{
-		ShareSessionTimeout:    "How long a member of a share group may go without a heartbeat before it is removed, in milliseconds.",
-		ShareHeartbeatInterval: "How often the members of a share group are told to send a heartbeat, in milliseconds.",
-		ShareLockDuration:      "How long a member of a share group may hold a record before it is delivered again, in milliseconds.",
-		ShareDeliveryLimit:     "How many times a share group delivers a record before it gives the record up.",
-		ShareMaxLocks:          "How many records of one partition the members of a share group may hold together.",
+		ShareSessionTimeout:    "How long a share group member may go without a heartbeat before it is removed, in milliseconds.",
+		ShareHeartbeatInterval: "The heartbeat interval for share group members, in milliseconds.",
+		ShareLockDuration: "How long a share group member holds a record's acquisition lock before the record is " +
+			"redelivered, in milliseconds.",
+		ShareDeliveryLimit: "The maximum number of delivery attempts for a record in a share group.",
+		ShareMaxLocks:      "The maximum number of record locks that a share group may hold per partition.",
 	}
 	docs := map[string]string{
-		ShareOffsetReset:     "Where a share group begins in a topic when a member first subscribes to it.",
-		ShareIsolation:       "With read_committed, a share group gets no records of open or aborted transactions.",
-		ShareRenew:           "Whether the members of a share group may renew their locks.",
-		ShareMaxSize:         "The most members of a share group.",
-		ShareMaxSessions:     "The most share sessions on a node. A member has one on each node that it fetches from.",
-		DeadLetterTopic:      "The topic that gets a dead letter for each record that a share group rejects or gives up. If it is empty, such records are dropped.",
-		DeadLetterCopy:       "Whether a dead letter has its record's key, value and headers.",
-		DeadLetterPrefix:     "How the names of topics for dead letters must begin.",
-		DeadLetterAutoCreate: "Whether a missing topic for dead letters is created.",
+		ShareOffsetReset: "Where a share group starts consuming a topic when a member first subscribes to it.",
+		ShareIsolation: "The share group's isolation level. With read_committed, records of open or aborted " +
+			"transactions are not delivered.",
+		ShareRenew:   "Whether share group members may renew their acquisition locks.",
+		ShareMaxSize: "The maximum number of members in a share group.",
+		ShareMaxSessions: "The maximum number of share sessions per node. A member has one session on each node " +
+			"that it fetches from.",
+		DeadLetterTopic: "The dead-letter queue (DLQ) topic for records that a share group rejects or gives up " +
+			"on. If it is empty, such records are dropped.",
+		DeadLetterCopy:       "Whether a dead-letter record includes the original key, value and headers.",
+		DeadLetterPrefix:     "The required name prefix for dead-letter topics.",
+		DeadLetterAutoCreate: "Whether to create a missing dead-letter topic automatically.",
 	}
 	for name, doc := range bounded {
 		what := strings.TrimPrefix(name, "share.")
 		docs[name], docs["group."+name] = doc, doc
-		docs["group.share.min."+what] = "The lowest " + name + " that can be set on a share group."
-		docs["group.share.max."+what] = "The highest " + name + " that can be set on a share group."
+		docs["group.share.min."+what] = "The minimum " + name + " that can be set on a share group."
+		docs["group.share.max."+what] = "The maximum " + name + " that can be set on a share group."
 	}
 	rules := map[string]*rule{
 		ShareOffsetReset: {accepts: "latest, earliest or by_duration:PnDTnHnMn.nS", holds: func(v string) bool {

@@ -18,21 +18,27 @@ const (
 // streamsDefs returns the group or broker configs of streams groups, with Kafka's types, defaults
 // and bounds.
 func streamsDefs(kind string) (defs []*Def) {
-	docs := map[string]string{StreamsMaxSize: "The most members of a streams group."}
+	docs := map[string]string{StreamsMaxSize: "The maximum number of members in a streams group."}
 	for name, doc := range map[string]string{
-		StreamsSessionTimeout:    "How long a member of a streams group may go without a heartbeat before its tasks go to others, in milliseconds.",
-		StreamsHeartbeatInterval: "The longest time between the heartbeats of a streams group's member, in milliseconds. Members that may get tasks are told a shorter one.",
-		StreamsInitialDelay:      "How long a streams group that was empty waits for more members before it assigns tasks, in milliseconds.",
-		StreamsOffsetInterval:    "How often the members of a streams group report the offsets that the state of their tasks has reached, in milliseconds.",
-		StreamsStandbys:          "How many standby copies of its state each stateful task of a streams group has.",
-		StreamsWarmups:           "How many tasks of a streams group may be warming up at a time, which means that the next owner loads their state before they move. With 0, tasks move at once.",
-		StreamsAcceptableLag:     "By how many records the state of a task's next owner may be behind when a streams group moves the task there.",
-		StreamsTags:              "The client tags, such as a zone, in which the members of a streams group that hold a task and its standbys should differ.",
+		StreamsSessionTimeout: "How long a streams group member may go without a heartbeat before its tasks are " +
+			"reassigned, in milliseconds.",
+		StreamsHeartbeatInterval: "The maximum heartbeat interval for streams group members, in milliseconds. " +
+			"Members that may be assigned tasks get a shorter one.",
+		StreamsInitialDelay: "How long the coordinator delays an empty streams group's first assignment so that " +
+			"more members can join, in milliseconds.",
+		StreamsOffsetInterval: "How often streams group members report their tasks' changelog offsets, in milliseconds.",
+		StreamsStandbys:       "The number of standby replicas for each stateful task in a streams group.",
+		StreamsWarmups: "The maximum number of concurrent warm-up tasks in a streams group. " +
+			"A warm-up restores a task's state on its next owner before the task moves. With 0, tasks move immediately.",
+		StreamsAcceptableLag: "The maximum lag, in records, at which a streams group member is considered caught " +
+			"up enough to take over a task.",
+		StreamsTags: "The client tags, such as a zone, across which a streams group spreads each task " +
+			"and its standby replicas.",
 	} {
 		what := strings.TrimPrefix(strings.TrimPrefix(name, "streams."), "num.")
 		docs[name], docs["group."+name] = doc, doc
-		docs["group.streams.min."+what] = "The lowest " + name + " that can be set on a streams group."
-		docs["group.streams.max."+what] = "The highest " + name + " that can be set on a streams group."
+		docs["group.streams.min."+what] = "The minimum " + name + " that can be set on a streams group."
+		docs["group.streams.max."+what] = "The maximum " + name + " that can be set on a streams group."
 	}
 	for _, k := range kafkaDefs() {
 		if d := k.Def; k.kind == kind && docs[d.Name] != "" {

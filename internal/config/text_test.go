@@ -33,7 +33,8 @@ func TestMarkedTextsAreRead(t *testing.T) {
 		}
 	}
 	for raw, says := range map[string]string{
-		"a\x00b\x00": "save it as UTF-8", "\xff\xfea\x00\x00\xd8": "half a character", "\xff\xfe\x00\xd8a\x00": "half a character", "\xff\xfea": "within a character",
+		"a\x00b\x00": "save it as UTF-8", "\xff\xfea\x00\x00\xd8": "half a character",
+		"\xff\xfe\x00\xd8a\x00": "half a character", "\xff\xfea": "within a character",
 	} {
 		if got, err := PlainText([]byte(raw)); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%q is read as %q, %v", raw, got, err)

@@ -207,7 +207,8 @@ func TestBrokerConfigsRunTimeChanges(t *testing.T) {
 // kafka-reassign-partitions --verify removes its throttles from every broker, whether they were set
 // or not.
 func TestThrottlesThatAreNotSetCanBeTakenAway(t *testing.T) {
-	for _, name := range []string{"leader.replication.throttled.rate", "follower.replication.throttled.rate", "replica.alter.log.dirs.io.max.bytes.per.second"} {
+	for _, name := range []string{"leader.replication.throttled.rate", "follower.replication.throttled.rate",
+		"replica.alter.log.dirs.io.max.bytes.per.second"} {
 		got, err := AlterBroker(nil, []Op{{Kind: OpDelete, Name: name}}, Layers{})
 		if err != nil || len(got) != 0 {
 			t.Errorf("%s: %v, %v", name, got, err)

@@ -107,8 +107,8 @@ func SayBytes(typed string) string {
 	return fmt.Sprintf("%s is %d bytes, and %s%s would be %d", typed, n, number, other, would)
 }
 
-// timeUnits has the units of durations. Those of one letter count in lower case only as
-// time.ParseDuration reads them; an M could be a month.
+// timeUnits has the duration units. One-letter units must be lower case, as in time.ParseDuration,
+// because M could mean a month.
 var timeUnits = map[string]time.Duration{
 	"ns": time.Nanosecond, "us": time.Microsecond, "µs": time.Microsecond, "μs": time.Microsecond,
 	"ms": time.Millisecond, "millis": time.Millisecond, "millisecond": time.Millisecond, "milliseconds": time.Millisecond,

@@ -10,8 +10,8 @@ import (
 // This file finds the settings that were given and are not used, so that the log can name them. Its
 // lines show no value of a broker config that may be a secret.
 
-// overridden notes that a value of a setting has lost against the one in force, unless both mean
-// the same. source says where the losing value was given.
+// overridden notes that a setting's value was overridden by a different one. source says where the
+// overridden value came from.
 func overridden(n *Node, s setting, value, source string) {
 	if sameValue(n, s, value) {
 		return
@@ -76,8 +76,8 @@ func (l Layers) OverriddenAtRunTime() []string {
 	return l.overridden(func(s Source) bool { return s < SourceStatic })
 }
 
-// overridden returns a line for each config in Static that loses against another value, if by
-// accepts the source of that value.
+// overridden returns a line for each config in Static that is overridden by a value whose source
+// passes the filter by.
 func (l Layers) overridden(by func(Source) bool) (lines []string) {
 	for _, name := range slices.Sorted(maps.Keys(l.Static)) {
 		d, ok := Brokers.Lookup(name)
@@ -93,7 +93,7 @@ func (l Layers) overridden(by func(Source) bool) (lines []string) {
 		}
 		line := fmt.Sprintf("%s=%s is not used: %s=%s overrides it", name, l.Static[name], best.Name, best.Value)
 		if best.Source != SourceStatic {
-			line += ", which was set at run time (chronik config alter takes it back)"
+			line += ", which was set at run time (chronik config alter can remove it)"
 		}
 		lines = append(lines, line)
 	}
@@ -125,7 +125,9 @@ func kafkaVariables(environ []string) (warnings []string) {
 		if flag, own := ownFlags[name]; own {
 			instead = settingNamed(flag).env()
 		}
-		warnings = append(warnings, fmt.Sprintf("the environment variable %s is ignored: set %s, or have Kafka's variables read with --kafka-env", variable, instead))
+		warnings = append(warnings,
+			fmt.Sprintf("the environment variable %s is ignored: set %s, or have Kafka's variables read "+
+				"with --kafka-env", variable, instead))
 	}
 	return warnings
 }

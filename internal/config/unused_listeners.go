@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// unserved is a listener that was given and is not served. A node does not serve it by itself,
-// because an upgrade must open no port.
+// unserved is a listener that is configured but not opened. The node does not open it automatically,
+// because an upgrade must not expose a new port.
 type unserved struct {
 	text string // as an element of --kafka-addr
 	note string // names the listener as it was given, and says why it is not served
@@ -141,7 +141,8 @@ func overriddenListeners(n *Node, listeners, advertised []listener) {
 	}
 	for _, a := range advertised {
 		if !slices.ContainsFunc(served, func(s Listener) bool { return s.Host == a.host && fmt.Sprint(s.Port) == a.port }) {
-			n.note("advertised.listeners: %s is not used, because --kafka-addr is set: give the address with --advertised-kafka-addr, or with the listener's option advertised", a)
+			n.note("advertised.listeners: %s is not used, because --kafka-addr is set: give the address with "+
+				"--advertised-kafka-addr, or with the listener's option advertised", a)
 		}
 	}
 }

@@ -80,9 +80,11 @@ func TestTheAdviceForUnusedListenersServesAll(t *testing.T) {
 
 func TestAMisplacedKeyGetsItsLineAndAHint(t *testing.T) {
 	for file, want := range map[string]string{
-		"rack='a'\r\n[kafka-config]\r\n#x\r\nnum-partitions = 6": `line 4: "num-partitions" is not a broker config: write num-partitions above the line [kafka-config]`,
-		"[kafka-config]\nretention.ms = 6":                       "line 2: Unknown broker config name: \"retention.ms\" (it is a topic config, whose default is set by log.retention.ms)",
-		"\nlog.retention.ms = 6":                                 `line 2: unknown key "log.retention.ms" (a broker config belongs below`,
+		"rack='a'\r\n[kafka-config]\r\n#x\r\nnum-partitions = 6": `line 4: "num-partitions" is not a broker config: ` +
+			`write num-partitions above the line [kafka-config]`,
+		"[kafka-config]\nretention.ms = 6": "line 2: Unknown broker config name: " +
+			"\"retention.ms\" (it is a topic config, whose default is set by log.retention.ms)",
+		"\nlog.retention.ms = 6": `line 2: unknown key "log.retention.ms" (a broker config belongs below`,
 	} {
 		n, _, _ := load(t, []string{"--config=chronik.toml"}, nil, file)
 		if err := n.Validate(); len(flagsOf(err)) != 1 || !strings.Contains(fmt.Sprint(err), want) {

@@ -12,7 +12,7 @@ type Problem struct {
 	// Flag is the flag to change, without dashes: "raft-addr". It is empty if the problem concerns
 	// no flag.
 	Flag string
-	// Text gives the problem and its remedy.
+	// Text describes the problem and suggests a fix.
 	Text string
 }
 
@@ -150,7 +150,8 @@ func (v *validator) raft() {
 	}
 	if !v.listsSelf() {
 		if wildcard(host) {
-			v.bad("raft-addr", "%q stands for every address of this machine, and peers can't connect to that: add this node to --peers, or set --advertised-raft-addr", n.RaftAddr)
+			v.bad("raft-addr", "%q stands for every address of this machine, and peers can't connect to that: "+
+				"add this node to --peers, or set --advertised-raft-addr", n.RaftAddr)
 		} else {
 			v.clashWithPeer("raft-addr", n.RaftAddr)
 		}
@@ -197,9 +198,12 @@ func (v *validator) kafka() {
 		case l.Protocol.TLS() && l.CertsDir == "":
 			v.bad("certs-dir", "missing: the listener %s needs certificates (chronik cert makes them)", l)
 		case wildcard(l.Host):
-			v.bad("advertised-kafka-addr", "missing: --kafka-addr %s stands for every address of this machine, and clients can't connect to that: set the host and port at which they reach this node", l.Addr)
+			v.bad("advertised-kafka-addr", "missing: --kafka-addr %s stands for every address of this machine, and "+
+				"clients can't connect to that: set the host and port at which they reach this node", l.Addr)
 		case l.Host == host && loopback(host) && v.remotePeers():
-			v.bad("advertised-kafka-addr", "missing: the peers are on other hosts, but only clients on this host can reach --kafka-addr %s: listen on another address, and set the host and port at which clients reach this node", l.Addr)
+			v.bad("advertised-kafka-addr", "missing: the peers are on other hosts, but only clients on this host can "+
+				"reach --kafka-addr %s: listen on another address, and set the host and port at which clients "+
+				"reach this node", l.Addr)
 		}
 	}
 }
@@ -246,7 +250,8 @@ func (v *validator) admin() {
 	case !slices.Contains([]string{"", ForEveryone, ForUsers, ForAdmins, ForLocal}, v.n.MetricsAccess):
 		v.bad("metrics-access", "%s is not everyone, users, admins or local", clip(v.n.MetricsAccess))
 	case slices.Contains([]string{ForUsers, ForAdmins}, v.n.MetricsAccess) && v.n.CertsDir == "" && !v.n.AdminIsLocal():
-		v.bad("certs-dir", "missing: --metrics-access %s needs certificates (chronik cert makes them), because passwords are not accepted without TLS", v.n.MetricsAccess)
+		v.bad("certs-dir", "missing: --metrics-access %s needs certificates (chronik cert makes them), because "+
+			"passwords are not accepted without TLS", v.n.MetricsAccess)
 	case v.n.MetricsTokenFile != "" && v.n.CertsDir == "" && !v.n.AdminIsLocal():
 		v.bad("certs-dir", "missing: --metrics-token-file needs certificates (chronik cert makes them), because tokens are not accepted without TLS")
 	}

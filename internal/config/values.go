@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// Values are the values in force of the configs of one topic or group: its own settings, else the
-// broker configs behind them, else the defaults. A value that is not valid, because another version
-// of Chronik has stored it, is passed over for the next one behind it.
+// Values are the effective configs of one topic or group: its own overrides, then the broker configs,
+// then the built-in defaults. An invalid value, which another version of Chronik may have stored, is
+// skipped in favor of the next source.
 //
 // The methods return zero for a name that does not exist and for a config that has no value.
 type Values struct {
@@ -21,10 +21,10 @@ type Values struct {
 	layers Layers
 }
 
-// Topic returns the values in force of a topic whose own settings are in set.
+// Topic returns the effective values of a topic whose own settings are in set.
 func (l Layers) Topic(set map[string]string) Values { return Values{Topics, set, l} }
 
-// Group returns the values in force of a group whose own settings are in set.
+// Group returns the effective values of a group whose own settings are in set.
 func (l Layers) Group(set map[string]string) Values { return Values{Groups, set, l} }
 
 // String returns a value without white space around it.

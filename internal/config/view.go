@@ -16,18 +16,18 @@ type Layers struct {
 	Static  map[string]string // from the broker's flags, environment or file
 }
 
-// Candidate is a value that a config has in one place. The best candidate is in force; the others
-// would count without it.
+// Candidate is a config's value from one source. The candidate with the highest precedence takes
+// effect, and the others are fallbacks.
 type Candidate struct {
 	Name   string // of the config, or of a broker config that gives it its default
 	Value  string
 	Source Source
 }
 
-// Entry is a config with its value in force.
+// Entry is a config with its effective value.
 type Entry struct {
 	Def *Def
-	// Value is the value in force as it was set (see Def.InForce); with Null there is none.
+	// Value is the effective value as it was set (see Def.InForce); with Null there is none.
 	Value  string
 	Null   bool
 	Source Source
@@ -145,7 +145,7 @@ func (l Layers) describe(t *Table, set map[string]string, names []string) []Entr
 
 func wanted(names []string, name string) bool { return names == nil || slices.Contains(names, name) }
 
-// BrokerValue returns the value in force of one broker config, without white space around it; "" if
+// BrokerValue returns the effective value of one broker config, without white space around it; "" if
 // there is none.
 func (l Layers) BrokerValue(name string) string {
 	d, ok := Brokers.Lookup(name)
@@ -161,7 +161,7 @@ func (l Layers) IsSet(name string) bool {
 	return ok && l.entry(d, nil).Source != SourceDefault
 }
 
-// BrokerNumber returns the value in force of a broker config that is a whole number; 0 if there is
+// BrokerNumber returns the effective value of a broker config that is a whole number; 0 if there is
 // none.
 func (l Layers) BrokerNumber(name string) int64 {
 	n, err := strconv.ParseInt(l.BrokerValue(name), 10, 64)

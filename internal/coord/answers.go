@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// A node that is cut off does not know at once that another one coordinates in its place. Its state
-// in memory is then out of date, and "it is done already", "fenced" or "unknown" may be wrong. So a
-// State is reached through Ask only, and its answers leave the shard once a quorum has confirmed,
-// after the request came, that this node still coordinates:
+// A network-partitioned node does not learn immediately that another node has become the coordinator.
+// Its state is then stale, so responses such as "already done", "fenced" or "unknown" may be wrong.
+// Requests therefore reach a State only through Ask, which holds each response until a quorum has
+// confirmed this node's leadership after the request arrived:
 //
 //   - A committed write of the shard confirms that. An answer that follows from a write of its own
 //     waits for nothing more.
 //   - Another answer waits for a round of messages to the other replicas (Log.Barrier), which
 //     writes nothing. All answers of a partition that wait share the next round.
 
-// confirmations says when a quorum has confirmed that this node coordinates a partition. The atomic
+// confirmations tracks quorum confirmations of this node's leadership of a partition. The atomic
 // fields may be read without the shard's lock, which guards the rest.
 type confirmations struct {
 	begun   uint64        // writes and rounds that were begun
@@ -53,8 +53,8 @@ func Ask[T any](r *Runtime, id string, done func(T, error), handle func(st State
 	AskRecent(r, id, 0, done, handle)
 }
 
-// AskRecent is Ask for requests whose answer may be out of date by age, if it is not an error. In
-// an idle partition that saves most rounds.
+// AskRecent is like Ask, but a successful response may be stale by up to age. This avoids most quorum
+// round trips on an idle partition.
 func AskRecent[T any](r *Runtime, id string, age time.Duration, done func(T, error), handle func(st State, done func(T, error))) {
 	n := r.cfg.Partitions()
 	if n <= 0 {
@@ -125,8 +125,8 @@ func (r *Runtime) AskAll(each func(State), done func(error)) {
 	ended(struct{}{}, nil)
 }
 
-// confirmed returns the function that answers a request which has come now. It calls done once a
-// quorum has confirmed the answer.
+// confirmed returns the response callback for a request that has just arrived. The callback calls done
+// once a quorum has confirmed this node's leadership.
 func confirmed[T any](s *Shard, age time.Duration, done func(T, error)) func(T, error) {
 	run := s.run
 	c := &run.confirmed
@@ -162,7 +162,7 @@ func (s *Shard) awaitConfirmation(run *run, answer func(error)) {
 	}
 }
 
-// askQuorum begins a round for all answers that wait.
+// askQuorum starts one leadership check for all pending responses.
 func (s *Shard) askQuorum() {
 	c := &s.run.confirmed
 	asked := c.waiting

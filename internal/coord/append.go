@@ -115,7 +115,7 @@ func (s *Shard) appended(began *run, base int64, err error, then func(base int64
 	case errors.Is(err, multiraft.ErrUnknownOutcome):
 		s.logger.Warn("loading a coordinator's partition again: the outcome of a write is unknown", "error", err)
 		futile := began.confirmed.last.Load() == 0
-		if futile && s.futile { // A State may write when it is loaded, and this would go on without a pause.
+		if futile && s.futile { // A State may write as soon as it is loaded, so reloads need a backoff.
 			s.loadAfter = s.runtime.Now() + loadPause
 		}
 		s.futile = futile

@@ -1,17 +1,16 @@
-// Package coord runs coordinators: state machines that keep their state in an internal topic, as
-// the coordinator of consumer groups does.
+// Package coord is the runtime shared by the group and transaction coordinators. A coordinator is a
+// state machine that persists its state in an internal topic.
 //
-// Each id that a coordinator manages (a group's, for example) belongs to one partition of the
-// topic, and the leader of that partition coordinates it. A Runtime has a Shard for each partition
-// of which this node has a replica, and does the work for it that every coordinator needs:
+// Each group id or transactional id maps to one partition of that topic, and the partition's leader is
+// its coordinator. A Runtime has a Shard for each local replica, with this lifecycle:
 //
 //  1. When this node becomes the partition's leader, the shard creates an empty State and replays
 //     the log into it, in chunks (Runtime.Step). Requests get ErrLoading until that is done.
-//  2. Requests then run on the State one at a time, under the shard's lock (Ask). Their answers
-//     leave the shard once a quorum has confirmed that this node still coordinates.
-//  3. The State appends the records that must survive a change of leader (Shard.Append). An append
-//     is bound to the term whose log the State has read: if the leadership has left and returned in
-//     between, the log refuses it.
+//  2. Requests then run on the State one at a time, under the shard's lock (Ask). Their responses
+//     are sent once a quorum has confirmed that this node is still the leader.
+//  3. The State appends the records that must survive a leader change (Shard.Append). An append
+//     is bound to the term whose log the State has read: if leadership was lost and regained in
+//     between, the log rejects it.
 //  4. If the outcome of an append is unknown, only the log can tell whether the append took place.
 //     The shard drops the State and replays the log into a new one.
 //  5. When the leadership ends, the State answers every request that still waits (State.Unloaded).

@@ -17,7 +17,7 @@ var (
 	ErrLoading = errors.New("the coordinator is still loading its state")
 	// ErrNotAvailable: the coordinator can't serve the request at the moment, for example without a
 	// quorum; the client should retry (COORDINATOR_NOT_AVAILABLE).
-	ErrNotAvailable = errors.New("the coordinator can't do this now")
+	ErrNotAvailable = errors.New("the coordinator is temporarily unavailable")
 )
 
 // ClientError returns the error that a client gets when an append or a Barrier has failed with err.
@@ -27,8 +27,8 @@ func ClientError(err, tooLarge error) error {
 	case errors.Is(err, multiraft.ErrNotLeader), errors.Is(err, multiraft.ErrStopped), errors.Is(err, multiraft.ErrFenced):
 		return ErrNotCoordinator
 	case errors.Is(err, partition.ErrStorage):
-		// No other node coordinates because of this. Clients that were sent to look for one would
-		// find this node again.
+		// This does not move the coordinator. A client that was told to look it up again would find
+		// this same node.
 		return fmt.Errorf("%w: %v", ErrNotAvailable, err)
 	case errors.Is(err, partition.ErrRecordTooLarge):
 		// The cause is not wrapped, because the broker would answer with its wire code, which is

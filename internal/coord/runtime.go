@@ -202,7 +202,7 @@ func (r *Runtime) all() []*Shard {
 func (r *Runtime) PartitionOf(id string, n int32) int32 { return r.cfg.PartitionOf(id, n) }
 
 // EachServing calls f with every State that serves, by partition, each with its shard's lock held.
-// It is for metrics: a node that is cut off may not know it. Clients are answered through AskAll.
+// It is for metrics: the state of a partitioned node may be stale. Client requests use AskAll.
 func (r *Runtime) EachServing(f func(State)) {
 	r.Observe()
 	for _, s := range r.all() {

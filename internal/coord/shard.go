@@ -35,12 +35,11 @@ type Shard struct {
 	alarm     alarm
 	retryLoad Timer
 	loadAfter time.Duration // no load begins earlier
-	futile    bool          // the last run ended because of a write, and had none whose outcome is known
+	futile    bool          // a write ended the last run before any write had a known outcome
 }
 
-// run is the use of one State, from its creation until it is dropped. A callback remembers the run
-// in which it was created. If the shard has another run when the callback is called, the callback
-// must not use the State.
+// run is the lifetime of one State, from its creation until it is dropped. A callback remembers the
+// run in which it was created, and must not use the State if the shard has since begun another.
 type run struct {
 	state State
 	log   Log    // the replica whose log the State replays

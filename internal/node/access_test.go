@@ -71,7 +71,9 @@ func TestAdminAddressKnowsTheUsers(t *testing.T) {
 		{"root", "root", "correct horse", with(""), 200, 200},
 		{"root with a wrong password", "root", "horse", with(""), 401, 401},
 	} {
-		if health, metrics, profiles := n.readAdmin("/readyz", "", "", nil), n.readAdmin("/metrics", c.user, c.password, c.secure), n.readAdmin("/debug/pprof/heap", c.user, c.password, c.secure); health != 200 || metrics != c.metrics || profiles != c.profiles {
+		if health, metrics, profiles := n.readAdmin("/readyz", "", "", nil),
+			n.readAdmin("/metrics", c.user, c.password, c.secure),
+			n.readAdmin("/debug/pprof/heap", c.user, c.password, c.secure); health != 200 || metrics != c.metrics || profiles != c.profiles {
 			t.Errorf("%s: health %d, metrics %d, profiles %d", c.who, health, metrics, profiles)
 		}
 	}
@@ -105,7 +107,8 @@ func TestNodeTakesTokensOfItsProvider(t *testing.T) {
 	if err := login("guess").Ping(testContext(t)); err == nil {
 		t.Error("a guess is let in")
 	}
-	if want := `msg="a login was refused" principal="" host=127.0.0.1 operation=Login resource=Listener name=SASL_SSL reason="OAUTHBEARER: the token is refused`; !strings.Contains(n.log.String(), want) {
+	if want := `msg="a login was refused" principal="" host=127.0.0.1 operation=Login resource=Listener name=SASL_SSL ` +
+		`reason="OAUTHBEARER: the token is refused`; !strings.Contains(n.log.String(), want) {
 		t.Errorf("the log lacks %s", want)
 	}
 }

@@ -21,7 +21,8 @@ func (n *Node) openAdmin() (err error) {
 	}
 	cfg := httpserver.Config{
 		Addr: n.cfg.AdminAddr, Ready: n.readiness, Healthy: n.Err, Notes: n.notes, Gatherer: n.reg, Logger: n.log, MaxConnections: config.AdminConnections,
-		Metrics:  map[string]httpserver.Access{config.ForEveryone: httpserver.Everyone, config.ForUsers: httpserver.Users, config.ForAdmins: httpserver.Admins, config.ForLocal: httpserver.UsersOrLocal}[n.cfg.MetricsFor()],
+		Metrics: map[string]httpserver.Access{config.ForEveryone: httpserver.Everyone, config.ForUsers: httpserver.Users,
+			config.ForAdmins: httpserver.Admins, config.ForLocal: httpserver.UsersOrLocal}[n.cfg.MetricsFor()],
 		Profiles: httpserver.Admins, Identities: identities{n}, Audit: n.audit, Hosts: n.ownNames(), MetricsTokenFile: n.cfg.MetricsTokenFile,
 	}
 	if n.console != nil {
@@ -46,7 +47,7 @@ func (n *Node) openAdmin() (err error) {
 	return err
 }
 
-// apiConfig returns the logins and the TLS of an address for programs.
+// apiConfig returns the authentication and TLS settings of an HTTP API listener.
 func apiConfig(n *Node, c *Core, api config.API) httpserver.APIConfig {
 	cfg := httpserver.APIConfig{
 		Addr: api.Addr, Logger: n.log, Identities: identities{n}, Audit: n.audit, Hosts: n.ownNames(),
@@ -85,7 +86,7 @@ func (n *Node) AdminAddr() string {
 	return n.admin.Addr()
 }
 
-// identities identifies the clients of the admin address.
+// identities authenticates the clients of the HTTP listeners.
 type identities struct{ n *Node }
 
 // ByCertificate implements httpserver.Identities.
@@ -113,7 +114,7 @@ func (i identities) ByToken(ctx context.Context, token string) (auth.Principal, 
 	return auth.User(user), ends, err
 }
 
-// refusedBy returns the function that says which proofs do not open the console of cfg.
+// refusedBy returns a function that lists the authentication methods which the console rejects under cfg.
 func (i identities) refusedBy(cfg *config.Node) func() httpserver.Proofs {
 	return func() httpserver.Proofs {
 		certificates, passwords := cfg.ConsoleTakes(!i.tokensOnly())
@@ -122,7 +123,7 @@ func (i identities) refusedBy(cfg *config.Node) func() httpserver.Proofs {
 	}
 }
 
-// tokensOnly reports whether SASL listeners have no mechanism with passwords.
+// tokensOnly reports whether no password-based SASL mechanism is enabled.
 func (i identities) tokensOnly() bool {
 	if i.broker() == nil {
 		return false

@@ -10,8 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// openAudit opens the file for refusals, logins, and changes that affect other clients. Without a
-// file, these lines are in the node's own log, except for successful logins.
+// openAudit opens the audit log, which records denials, authentications, and changes that affect other clients.
+// Without --audit-log these events go to the server log, except for successful authentications.
 func (n *Node) openAudit() (err error) {
 	path := n.cfg.AuditLog
 	if path == "" {

@@ -41,14 +41,16 @@ func TestTheAuditLogSaysWhoChangedWhat(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: "billing", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "correct horse"}}); err != nil {
+	if _, err := admin.AlterUserSCRAMs(ctx, nil,
+		[]kadm.UpsertSCRAM{{User: "billing", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "correct horse"}}); err != nil {
 		t.Fatal(err)
 	}
 	enforce := config.AuthorizerEnforce
 	if _, err := admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Op: kadm.SetConfig, Name: config.AuthorizerMode, Value: &enforce}}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := admin.CreateACLs(ctx, kadm.NewACLs().Allow("User:billing").AllowHosts("*").Topics("text").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral)); err != nil {
+	if _, err := admin.CreateACLs(ctx,
+		kadm.NewACLs().Allow("User:billing").AllowHosts("*").Topics("text").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral)); err != nil {
 		t.Fatal(err)
 	}
 	text, err := os.ReadFile(path)

@@ -13,8 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
-// busyLog is the age of an unfinished write of the write-ahead log at which scrubbing and
-// compaction leave the disk to others.
+// busyLog is the age of an in-flight write-ahead log write at which scrubbing and compaction back off.
 const busyLog = 100 * time.Millisecond
 
 func (c *Core) newScrubber() *scrub.Scrubber {
@@ -66,8 +65,8 @@ func (c *Core) cleanerSettings() cleaner.Settings {
 	}
 }
 
-// cleanerMemory returns the configured memory for keys, or the node's own limit while the config
-// has its default value.
+// cleanerMemory returns the configured size of the offset map, or the node's own limit while the config has its
+// default value.
 func (c *Core) cleanerMemory() int64 {
 	if n := c.configs.number(config.CleanerMapBytes); n != config.DefaultCleanerMemory {
 		return n
@@ -82,8 +81,7 @@ func (c *Core) compact() {
 	}
 }
 
-// newThrottle makes the throttle of replicas that catch up. It follows the configs in force at each
-// moment.
+// newThrottle creates the replication throttle. It picks up config changes immediately.
 func (c *Core) newThrottle() *throttle.Replication {
 	rate := func(name string) func() int64 {
 		return func() int64 { return c.configs.number(name) }
@@ -99,7 +97,7 @@ func (c *Core) newThrottle() *throttle.Replication {
 	}
 }
 
-// gossipRefresh is the time after which peers are told everything again.
+// gossipRefresh is how often the full gossip state is sent again.
 const gossipRefresh = 5 * time.Second
 
 // gossip tells peers which partitions this node leads: each change at once, and everything at

@@ -38,8 +38,8 @@ func (n *Node) readForeignStore() (err error) {
 	return err
 }
 
-// openStore checks the URL of a flag, which may be empty, and finds the keys. It sends no request,
-// because a node starts while its store is away.
+// openStore validates a flag's URL, which may be empty, and resolves the credentials. It sends no request,
+// because a node must be able to start while object storage is unavailable.
 func openStore(flag, url string) (objstore.Store, error) {
 	if url == "" {
 		return nil, nil
@@ -51,8 +51,8 @@ func openStore(flag, url string) (objstore.Store, error) {
 	return s, nil
 }
 
-// tiers are the parts of a core that work with the bucket. A core without one has nil, whose
-// methods do nothing.
+// tiers holds the components that use object storage. It is nil on a node without object storage, and its
+// methods accept a nil receiver.
 type tiers struct {
 	clients []*objstore.Client // the node's own first
 	caches  []*objformat.Cache
@@ -80,8 +80,8 @@ func newTiers(c *Core) *tiers {
 	return t
 }
 
-// tightDisk is how many times its reserve a disk must have free beyond it, or tiered topics give up
-// the files that the bucket has.
+// tightDisk is the free space that a disk needs on top of its reserve, as a multiple of the reserve. Below
+// that, tiered topics delete the local segments that are already uploaded.
 const tightDisk = 4
 
 func (t *tiers) forPartitions(c *Core) *partition.Bucket {
@@ -154,11 +154,12 @@ func (t *tiers) start(c *Core) {
 	}
 }
 
-// registered carries out --restore, and lets the work begin.
+// registered performs --restore, and then starts tiered storage and backups.
 func (t *tiers) registered(ctx context.Context, c *Core) error {
 	if t == nil {
 		if c.metadata.Image().Bucket.Claimed {
-			c.log.Error("the cluster has a bucket, and this node has none: it uploads nothing, and can't read old records; start it with --remote-url")
+			c.log.Error("the cluster uses object storage, but this node has none configured, so it can't upload or read " +
+				"remote records; start it with --remote-url")
 		}
 		return nil
 	}
@@ -169,7 +170,7 @@ func (t *tiers) registered(ctx context.Context, c *Core) error {
 	return err
 }
 
-// register has the node answer the calls about the bucket, even if it has none.
+// register installs the object storage RPC handlers, even on a node without object storage.
 func (t *tiers) register(m *rpc.Mux, node int32) {
 	if t != nil {
 		t.tier.Register(m)
@@ -189,7 +190,7 @@ func (t *tiers) close() {
 	}
 }
 
-// registerBucket registers the metrics of the bucket. They are 0 on a node without one.
+// registerBucket registers the object storage metrics. They are 0 on a node without object storage.
 func (c *Core) registerBucket(reg prometheus.Registerer) {
 	t, client := c.tiers, &objstore.Client{}
 	if t != nil {
@@ -200,18 +201,23 @@ func (c *Core) registerBucket(reg prometheus.Registerer) {
 		metrics{reg: reg}.gauge(name, help, func() float64 {
 			return float64(of(last.get(c.env.Clock, time.Second, func() (st adminapi.BucketStatus) {
 				if t != nil {
-					st = adminapi.BucketStatus{BucketUsage: t.backups.Report(adminapi.BucketQuery{}).BucketUsage, Backups: t.tier.BucketState().Backups, Interval: c.configs.number(config.BackupInterval)}
+					st = adminapi.BucketStatus{BucketUsage: t.backups.Report(adminapi.BucketQuery{}).BucketUsage,
+						Backups: t.tier.BucketState().Backups, Interval: c.configs.number(config.BackupInterval)}
 				}
 				return st
 			})))
 		})
 	}
-	gauge("remote_bytes", "Bytes of records that the partitions led here have in the bucket.", func(s adminapi.BucketStatus) int64 { return s.InBucket })
-	gauge("remote_only_local_bytes", "Bytes of records of the partitions led here that the bucket lacks.", func(s adminapi.BucketStatus) int64 { return s.OnlyLocal })
-	gauge("remote_waiting_bytes", "Bytes of records of the tiered partitions led here that wait for their upload.", func(s adminapi.BucketStatus) int64 { return s.Waiting })
-	gauge("remote_overdue_seconds", "For how long a partition led here has been behind with its uploads, at most.", func(s adminapi.BucketStatus) int64 { return s.Overdue })
-	gauge("remote_restoring_partitions", "Partitions led here that are being restored, and serve no clients yet.", func(s adminapi.BucketStatus) int64 { return int64(s.Restoring) })
-	gauge("remote_failing", "1 while work of this node in the bucket fails; otherwise 0.", func(s adminapi.BucketStatus) int64 { return int64(min(len(s.Problems), 1)) })
+	gauge("remote_bytes", "Bytes in object storage for the partitions that this node leads.", func(s adminapi.BucketStatus) int64 { return s.InBucket })
+	gauge("remote_only_local_bytes", "Bytes not in object storage for the partitions that this node leads.",
+		func(s adminapi.BucketStatus) int64 { return s.OnlyLocal })
+	gauge("remote_waiting_bytes", "Bytes awaiting upload for the tiered partitions that this node leads.",
+		func(s adminapi.BucketStatus) int64 { return s.Waiting })
+	gauge("remote_overdue_seconds", "Longest upload delay among the partitions that this node leads.", func(s adminapi.BucketStatus) int64 { return s.Overdue })
+	gauge("remote_restoring_partitions", "Partitions that this node leads and that are unavailable while being restored.",
+		func(s adminapi.BucketStatus) int64 { return int64(s.Restoring) })
+	gauge("remote_failing", "1 while this node's object storage operations are failing; otherwise 0.",
+		func(s adminapi.BucketStatus) int64 { return int64(min(len(s.Problems), 1)) })
 	gauge("backup_interval_seconds", "The value of backup.interval.ms, in seconds.", func(s adminapi.BucketStatus) int64 { return s.Interval / 1000 })
 	gauge("backup_age_seconds", "Time since the last complete backup began, or -1 if none is known.", func(s adminapi.BucketStatus) int64 {
 		if b, ok := objformat.LastDone(s.Backups); ok {
@@ -222,8 +228,8 @@ func (c *Core) registerBucket(reg prometheus.Registerer) {
 	counter := func(name, help string, n *atomic.Int64) {
 		metrics{reg: reg}.counter(name, help, func() float64 { return float64(n.Load()) })
 	}
-	counter("remote_requests_total", "Requests to the bucket.", &client.Requests)
-	counter("remote_failed_requests_total", "Requests to the bucket that have failed. Most are repeated.", &client.Failures)
-	counter("remote_sent_bytes_total", "Bytes written to the bucket.", &client.Sent)
-	counter("remote_received_bytes_total", "Bytes read from the bucket.", &client.Received)
+	counter("remote_requests_total", "Object storage requests.", &client.Requests)
+	counter("remote_failed_requests_total", "Failed object storage requests. Most are retried.", &client.Failures)
+	counter("remote_sent_bytes_total", "Bytes uploaded to object storage.", &client.Sent)
+	counter("remote_received_bytes_total", "Bytes downloaded from object storage.", &client.Received)
 }

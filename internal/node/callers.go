@@ -27,7 +27,7 @@ type callers struct {
 type caller struct {
 	dir   uuid.UUID
 	addr  string
-	tried bool // the last turn has gone to addr
+	tried bool // the last connection attempt used addr
 }
 
 // observe remembers the address of a peer. Peers of earlier releases announce none.
@@ -53,7 +53,8 @@ func (c *callers) all() (out config.Peers) {
 	return out
 }
 
-// turn returns a node's announcement at every second call. The other turns are for --peers.
+// turn returns a node's announced address on every second call, so that attempts alternate with its --peers
+// address.
 func (c *callers) turn(node int32) (_ caller, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -68,15 +69,15 @@ func (c *callers) turn(node int32) (_ caller, ok bool) {
 // otherAddr returns another address of a node that can't be reached at its registered one: see
 // transport.Config.OtherAddr. The announced address and that of --peers take turns.
 //
-// The metadata say where nodes are. A node can't register a new address before a majority of the
-// nodes has found each other, and that majority may need the node.
+// The registered addresses are not enough. A node can't register a new address until there is a metadata
+// quorum, and that quorum may need the node.
 func (p *peers) otherAddr(node int32) string {
 	c := p.node.core.Load()
 	if x, ok := p.callers.turn(node); ok && c != nil {
 		img := c.metadata.Image()
 		n := img.Nodes[node]
-		// Another directory stands for the node only if it has later metadata. The id was given
-		// again then.
+		// A peer with another data directory is trusted only if it has newer metadata, which means that the id was
+		// reused.
 		moved := n != nil && n.Dir == x.dir && n.RaftAddr != x.addr
 		if moved || c.view.ImageIndex(node) > img.Index {
 			return x.addr
@@ -86,7 +87,7 @@ func (p *peers) otherAddr(node int32) string {
 }
 
 // joining reports whether the cluster may still refuse this node's directory for its id: see
-// transport.Config.Joining. The core opens only after the cluster has given the node a place.
+// transport.Config.Joining. The core opens only after the cluster has admitted the node.
 func (p *peers) joining() bool {
 	return p.node.core.Load() == nil && !p.node.formation.Identity().Founding()
 }
@@ -103,16 +104,16 @@ func (p *peers) notRemoved(peer transport.PeerInfo) error {
 // listenFirst is longer than the pause between a peer's attempts to connect.
 const listenFirst = 3 * time.Second
 
-// mayFoundAlone keeps an empty node that names no other from founding a second cluster. It may be
-// the first node of a cluster that has grown since, and then the others keep trying to connect.
-// The directory remembers that, because a service manager repeats the start until one succeeds.
+// mayBootstrapAlone keeps an empty node without --peers from bootstrapping a second cluster. It may be the
+// first node of a cluster that has grown since, and then the others keep trying to connect. The directory
+// remembers that, because a service manager repeats the start until one succeeds.
 func (p *peers) mayFoundAlone() error {
 	n, id := p.node, p.node.formation.Identity()
 	other := func(m config.Peer) bool { return m.ID != n.cfg.ID() }
 	if n.server == nil || id.Member() || slices.ContainsFunc(n.cfg.Members(), other) {
 		return nil
 	}
-	for i := 0; i < 30 && id.ExpectedIn == ""; i++ { // a process that stands still does not listen
+	for i := 0; i < 30 && id.ExpectedIn == ""; i++ { // short steps, so that a process pause does not use up the wait
 		pause(n.ctx, listenFirst/30)
 		if peer := n.server.Seeker(); peer != nil {
 			id.ExpectedIn = fmt.Sprintf("%.64s", peer.ClusterID)
@@ -122,8 +123,9 @@ func (p *peers) mayFoundAlone() error {
 		}
 	}
 	if id.ExpectedIn != "" {
-		return fmt.Errorf("the data directory is new, but another node expects this node in the cluster %s: mount its disk, or add the other nodes "+
-			"to --peers so that it gets its records back. To found a new cluster, stop them and empty the directory", id.ExpectedIn)
+		return fmt.Errorf("the data directory is new, but another node expects this node in the cluster %s: mount its "+
+			"disk, or add the other nodes to --peers so that it gets its records back. To bootstrap a new cluster, stop "+
+			"them and empty the directory", id.ExpectedIn)
 	}
 	return n.ctx.Err()
 }

@@ -77,8 +77,8 @@ func (n *Node) readCertificates() error {
 	return errors.Join(errs...)
 }
 
-// checkOwnCertificate returns an error if other nodes would not take the certificate for that of
-// the node id. Without --raft-addr no other node can join, so any certificate will do.
+// checkOwnCertificate returns an error if peers would not accept the certificate for this node id. Without
+// --raft-addr no other node can join, so any certificate will do.
 func (n *Node) checkOwnCertificate(id int32) error {
 	s := n.certs.stores[n.cfg.CertsDir]
 	if s == nil || n.cfg.PeerSecurity() == config.PeerTLSOff || n.cfg.RaftAddr == "" {
@@ -88,7 +88,8 @@ func (n *Node) checkOwnCertificate(id int32) error {
 	case err != nil:
 		return fmt.Errorf("certificates: %w", err)
 	case named != id:
-		return fmt.Errorf("certificates: %s has the certificate of node %d, and this is node %d: each node needs its own --certs-dir", n.cfg.CertsDir, named, id)
+		return fmt.Errorf("certificates: %s has the certificate of node %d, and this is node %d: each node needs its "+
+			"own --certs-dir", n.cfg.CertsDir, named, id)
 	}
 	return nil
 }
@@ -111,7 +112,7 @@ func (n *Node) openCertificates() error {
 		n.securePeers(c.stores[n.cfg.CertsDir])
 	}
 	for dir, s := range c.stores {
-		metrics{n.reg, "certificate", map[string]string{"dir": dir}}.gauge("expiry_timestamp_seconds", "When the node's certificate becomes invalid.",
+		metrics{n.reg, "certificate", map[string]string{"dir": dir}}.gauge("expiry_timestamp_seconds", "Expiry time of the node's TLS certificate.",
 			func() float64 { return float64(s.Current().Expires.Unix()) })
 		s.OnChange(func() {
 			n.audit.Changed("the node's certificates were changed", "dir", dir, "expires", s.Current().Expires)
@@ -141,13 +142,14 @@ func (n *Node) warnOfAddresses() {
 	for _, l := range n.cfg.Listeners() {
 		if !l.Protocol.TLS() {
 			if n.cfg.CertsDir != "" && !l.Local() {
-				n.log.Warn("everybody who reaches this listener may use the cluster, although the node has certificates: with ssl:// before its address it needs them",
+				n.log.Warn("the node has certificates, but this listener does not use TLS: prefix its address with "+
+					"ssl:// to require client certificates",
 					"listener", l.Name, "addr", l.Addr)
 			}
 			continue
 		}
 		if err := n.certs.stores[l.CertsDir].Current().Leaf().VerifyHostname(l.Host); err != nil {
-			n.log.Warn("clients will refuse the certificate, because it does not name the host that they are told to connect to",
+			n.log.Warn("clients will reject the certificate, because it does not match the advertised host name",
 				"listener", l.Name, "host", l.Host, "dir", l.CertsDir, "error", err)
 		}
 	}
@@ -162,7 +164,7 @@ func (n *Node) securePeers(s *certs.Store) {
 		Node: func(cs tls.ConnectionState) (int32, error) { return s.Peer(names, cs) },
 		Refused: func(remote net.Addr, accepted bool, why error) {
 			if accepted {
-				n.log.Debug("a peer is served although it has shown no valid certificate (--peer-tls=optional)", "remote", remote, "reason", why)
+				n.log.Debug("accepted a peer without a valid certificate (--peer-tls=optional)", "remote", remote, "reason", why)
 				return
 			}
 			n.refusedCertificate(remote, peerListener, n.certs.explain(why))
@@ -170,11 +172,11 @@ func (n *Node) securePeers(s *certs.Store) {
 	}
 	s.OnChange(func() { n.certs.peers.Renew(n.ctx) })
 	metrics{reg: n.reg, subsystem: "peer"}.gauge("unverified_connections",
-		"Open connections between nodes that are not encrypted, or whose other end has shown no valid certificate.",
+		"Open peer connections that are unencrypted, or whose peer presented no valid certificate.",
 		func() float64 { return float64(n.certs.peers.Unverified()) })
 }
 
-// peerListener is the audit log's name for the port for other nodes.
+// peerListener is the audit log's name for the peer port.
 const peerListener = "peer"
 
 // refusedCertificate logs a client or a node that has shown no certificate, or one that was
@@ -188,7 +190,8 @@ func (n *Node) listenerTLS(l config.Listener) *tls.Config {
 	if !l.Protocol.TLS() {
 		return nil
 	}
-	return n.certs.stores[l.CertsDir].Server(certs.ClientAuth(slices.Index([]string{config.ClientAuthNone, config.ClientAuthRequested, config.ClientAuthRequired}, l.ClientAuth)))
+	return n.certs.stores[l.CertsDir].Server(certs.ClientAuth(slices.Index([]string{config.ClientAuthNone,
+		config.ClientAuthRequested, config.ClientAuthRequired}, l.ClientAuth)))
 }
 
 // expired returns a line for each certificate of this node that has expired.
@@ -201,7 +204,7 @@ func (c *certificates) expired() (lines string) {
 	return lines
 }
 
-// explain adds the remedy to an error of a TLS handshake.
+// explain adds a suggested action to an error of a TLS handshake.
 func (c *certificates) explain(err error) error {
 	if expired := c.expired(); expired != "" {
 		return fmt.Errorf("%s: %w", strings.ReplaceAll(strings.TrimSpace(expired), "\n", "; "), err)
@@ -234,8 +237,8 @@ func (c *certificates) clientName(shown *x509.Certificate) (string, error) {
 	return c.rules.Name(subject)
 }
 
-// notCurrent returns which nodes may run a release that can't read all commands of the metadata.
-// Only a cluster that was formed by that release can have any.
+// notCurrent returns the nodes that may run a release too old to read all metadata commands. Only a cluster
+// that such a release bootstrapped can have any.
 func (n *Node) notCurrent(nodes []int32) []int32 {
 	if n.formation.Identity().KafkaGroups() {
 		return nil

@@ -259,7 +259,8 @@ func TestFollowerProxiesProduce(t *testing.T) {
 			t.Logf("%s: the leader moved", topic)
 			continue
 		}
-		if refused := (*refusedError)(nil); errors.As(err, &refused) && slices.Contains([]int16{kerr.NotLeaderForPartition.Code, kerr.RequestTimedOut.Code}, refused.code) {
+		if refused := (*refusedError)(nil); errors.As(err, &refused) &&
+			slices.Contains([]int16{kerr.NotLeaderForPartition.Code, kerr.RequestTimedOut.Code}, refused.code) {
 			t.Logf("%s: the leader was not reached: %v", topic, err)
 			continue
 		}
@@ -308,7 +309,8 @@ func produceThroughFollowers(t *testing.T, nodes []*testNode, leader *testNode, 
 				if p.ErrorMessage != nil {
 					why = *p.ErrorMessage
 				}
-				err = &refusedError{p.ErrorCode, fmt.Sprintf("batch %d through node %d: error %d (%s), base offset %d, want %d", i, n.cfg.ID(), p.ErrorCode, why, p.BaseOffset, from+i)}
+				err = &refusedError{p.ErrorCode, fmt.Sprintf("batch %d through node %d: error %d (%s), base offset %d, want %d",
+					i, n.cfg.ID(), p.ErrorCode, why, p.BaseOffset, from+i)}
 			}
 		}
 	}
@@ -568,7 +570,7 @@ func TestStoppingOneAfterTheOtherIsQuick(t *testing.T) {
 		eventually(t, func() error { return allLed(nodes, "orders") })
 		quick := true
 		for _, n := range nodes {
-			const late = "not all leaderships were handed over"
+			const late = "not all leadership transfers completed"
 			before := strings.Count(n.log.String(), late)
 			began := time.Now()
 			n.stop()

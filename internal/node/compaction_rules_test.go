@@ -371,7 +371,7 @@ func TestReplicaAwayDuringCompactionCatchesUpByDelta(t *testing.T) {
 	away.start()
 	until(t, "the replica has caught up", func() bool { return high(away) == 310 })
 	until(t, "the log says how it has caught up", func() bool { return strings.Contains(away.log.String(), "catching up ") })
-	if strings.Contains(away.log.String(), "catching up whole") {
+	if strings.Contains(away.log.String(), "catching up by full copy") {
 		t.Fatal("a copy of all brought it up to date: nothing is tested")
 	}
 	write(20)

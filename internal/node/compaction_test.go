@@ -242,7 +242,8 @@ func TestDeletionFollowsTheCleanupPolicy(t *testing.T) {
 		if _, err := adm.CreateTopic(ctx, 1, 1, smallSegments(policy), topic); err != nil {
 			t.Fatal(err)
 		}
-		if err := cl.ProduceSync(ctx, &kgo.Record{Topic: topic, Key: []byte("k"), Value: []byte("v")}, &kgo.Record{Topic: topic, Key: []byte("l"), Value: []byte("v")}).FirstErr(); err != nil {
+		if err := cl.ProduceSync(ctx, &kgo.Record{Topic: topic, Key: []byte("k"), Value: []byte("v")},
+			&kgo.Record{Topic: topic, Key: []byte("l"), Value: []byte("v")}).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 		var offs kadm.Offsets

@@ -25,7 +25,7 @@ type configs struct {
 	cfg    *config.Node
 	source metadata.Source
 	static map[string]string
-	// outdated is set from the node's start until its image has everything that was decided before.
+	// outdated is set from startup until the node's metadata image has caught up.
 	outdated atomic.Bool
 	// behind reports whether a peer has a later image. A node that can't reach the leader of the
 	// metadata stays behind, and may still lead partitions.
@@ -55,9 +55,8 @@ func layers(cfg *config.Node, static map[string]string, img *metadata.Image) con
 	return config.Layers{Broker: img.BrokerConfigs[cfg.ID()], Cluster: img.BrokerConfigs[-1], Static: static}
 }
 
-// topic returns a topic's current configuration, or the defaults if there is no such topic. While
-// the image is not current, the configuration gives up no records and no producers. An operator may
-// have changed these configs since.
+// topic returns a topic's current configuration, or the defaults if there is no such topic. While the image is
+// not current, retention and producer expiry are disabled, because an operator may have changed them since.
 func (c *configs) topic(name string) partition.TopicConfig {
 	current := c.current() // before the image is read
 	v := c.inImage(name)
@@ -76,7 +75,7 @@ func (c *configs) shareNeeds(group, topic string) partition.ShareNeeds {
 	return sharefetch.Needs(c.source.Image().GroupConfigs.At(group), topic)
 }
 
-// current reports whether the image keeps up with the decisions that this node has heard of.
+// current reports whether the image has caught up with the metadata changes that this node knows of.
 func (c *configs) current() bool { return !c.outdated.Load() && !c.behind() }
 
 // inImage returns a topic's configuration by the node's image.
@@ -101,8 +100,8 @@ func (c *configs) inImage(name string) partition.TopicConfig {
 		v.MaxMessageBytes = config.MaxBatchBytes
 	}
 	if name == metadata.SchemasTopic {
-		// After a lost record, a registry would give its id again. The name decides, because a
-		// follower may learn of the topic's mark after the first record.
+		// If a record were lost, the registry would reuse its schema id. The check is by name, because a follower may
+		// receive the first record before the topic's config.RegistryMark.
 		v.SyncWithin = 0
 	}
 	if v.ReadOnly = partition.MirrorRefusal(t.Mirror); v.ReadOnly != nil {

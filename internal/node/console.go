@@ -45,7 +45,7 @@ func (n *Node) Users() *auth.Users {
 	return n.core.Load().metadata.Image().Users
 }
 
-// EndLogin ends a login to the console on all nodes before its time.
+// EndLogin revokes a console session on all nodes before it expires.
 func (n *Node) EndLogin(ctx context.Context, id []byte, ends time.Time) error {
 	if (identities{n}).broker() == nil {
 		return httpserver.ErrNotReady
@@ -59,7 +59,7 @@ func (n *Node) EndLogin(ctx context.Context, id []byte, ends time.Time) error {
 	return core.controller.EndLogin(ctx, id, ends)
 }
 
-// Answer has a node of the cluster answer a request of Kafka's protocol for the person in as.
+// Answer runs a Kafka request on a node of the cluster, on behalf of the console user in as.
 func (n *Node) Answer(ctx context.Context, node int32, as auth.Connection, request []byte) ([]byte, error) {
 	b := identities{n}.broker()
 	if b == nil {
@@ -80,7 +80,7 @@ func (n *Node) Reaches(node int32) error {
 // ConsoleAccess returns the value of --console-access in force.
 func (n *Node) ConsoleAccess() string { return n.cfg.ConsoleFor() }
 
-// pageFacts is the part of a node that tells the console what Kafka's protocol can't.
+// consoleData gives the console the information that the Kafka protocol does not expose.
 type pageFacts struct {
 	of      *Node
 	history history.Recorder

@@ -83,7 +83,7 @@ type CoreConfig struct {
 	// compaction's memory for keys and the partitions' memory for idempotent producers. It must not
 	// block.
 	CleanerMemory func(bytes int64)
-	// Usage returns the work of the node's process. It must not block.
+	// Usage returns the resource usage of the node's process. It must not block.
 	Usage func() health.Usage
 	// Older says whether one of the nodes for which member returns true runs an older release. It
 	// is called often and must not block.
@@ -94,7 +94,7 @@ type CoreConfig struct {
 	Follow func(context.Context) (incarnation uint64, err error)
 	// Callers is that of reconcile.Config.
 	Callers func() config.Peers
-	// Invite is that of recovery.Founding. It is needed if Identity.Recovery keeps other nodes.
+	// Invite is that of recovery.BootstrapConfig. It is needed if Identity.Recovery keeps other nodes.
 	Invite func(ctx context.Context, n *metadata.Node) error
 	// Tune changes the configuration of the parts in ways that Config can't. The simulator makes
 	// everything small with it.
@@ -102,7 +102,7 @@ type CoreConfig struct {
 	// Opened is called when all parts are open, just before the core takes part in its first Raft
 	// group. Its Handle methods may be called from then on.
 	Opened func(*Core)
-	// Registered is called by Register once the image has everything that was decided before.
+	// Registered is called by Register once the image has caught up with the metadata log.
 	Registered func()
 }
 
@@ -137,7 +137,7 @@ func tuned[T any](f func(*T), cfg T) T {
 type Core struct {
 	// Registry takes the requests of the schema registry's clients.
 	Registry *registry.Registry
-	// Recovery continues partitions that have lost their majority.
+	// Recovery recovers partitions that have lost their majority.
 	Recovery *recovery.Service
 	// Links copies topics from other clusters.
 	Links *link.Service
@@ -177,9 +177,8 @@ type Core struct {
 	unwatch func() // stops watching the metadata; nil before Start
 }
 
-// OpenCore opens the parts, each after those that it needs. A node that joins a cluster first asks
-// it for its place, for as long as ctx lives. After an error the process must end, because parts
-// may be left open.
+// OpenCore opens the parts, each after those that it needs. A node that joins a cluster first waits to be
+// admitted, until ctx ends. After an error the process must end, because parts may be left open.
 func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 	c := &Core{env: env, cfg: env.Config, log: env.Logger, tasks: clock.Group{Clock: env.Clock}}
 	if env.Tune != nil {
@@ -304,8 +303,8 @@ func (c *Core) tellConnection(peer int32) {
 	}
 }
 
-// Close stops the parts that Start started, in reverse order. The node has handed its leaderships
-// over by then, and serves no clients.
+// Close stops the parts that Start started, in reverse order. The node has transferred its leaderships by then,
+// and serves no clients.
 func (c *Core) Close() error {
 	c.cancel()
 	c.Recovery.Close()

@@ -120,7 +120,7 @@ func TestDamagedSegmentIsFoundAndMendedWhileTheClusterRuns(t *testing.T) {
 	if got := consume(t, nodes, "orders", 0, 40); len(got) != 40 {
 		t.Errorf("%d records", len(got))
 	}
-	for _, line := range []string{"records are damaged on this node", "a damaged segment was rebuilt", "all records of this replica are sound again"} {
+	for _, line := range []string{"records are corrupt on this node", "a corrupt segment was rebuilt", "all records of this replica are intact again"} {
 		until(t, "the log says "+line, func() bool { return strings.Contains(bad.log.String(), line) })
 	}
 	_, text := get(t, "http://"+bad.AdminAddr()+"/metrics")
@@ -233,7 +233,7 @@ func TestDamagedLogIsFoundWhileTheClusterRuns(t *testing.T) {
 		}
 		return nil
 	})
-	wantError(t, bad.Err(), "metadata", "damaged", "--data-dir")
+	wantError(t, bad.Err(), "metadata", "corrupt", "--data-dir")
 }
 
 // The next pass begins an hour later, and the node may have been restarted again by then.

@@ -13,7 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
-// The only replicas of some partitions are damaged, so their new replicas never catch up. A sound
+// The only replicas of some partitions are damaged, so their new replicas never catch up. A healthy
 // partition leaves the same disk all the same.
 func TestMovesOfDamagedPartitionsDoNotBlockOthers(t *testing.T) {
 	long.TestOrRace(t)
@@ -62,7 +62,7 @@ func configureBroker(t *testing.T, n *testNode, name, key, value string) {
 }
 
 // A failing disk has damaged the only replicas of as many partitions as may move at a time. A drain
-// takes the sound partition off that disk all the same.
+// takes the healthy partition off that disk all the same.
 func TestDamagedPartitionsDoNotStopADrain(t *testing.T) {
 	long.TestOrRace(t)
 	t.Parallel()

@@ -45,7 +45,7 @@ func TestTheStatusNamesDamagedRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	scrubOften(t, c)
-	status(false, "1 replica has damaged records: orders-0 on node 1")
+	status(false, "1 replica has corrupt records: orders-0 on node 1")
 
 	plain, err := kmsg.NewPtrDescribeLogDirsRequest().RequestWith(testContext(t), c.Broker(1))
 	if err != nil {

@@ -14,7 +14,8 @@ const declaredIterations = auth.MinIterations + 7
 
 // declaration has the passwords, by name, that one start of a node asks for.
 type declaration struct {
-	// followed is nil on a node without a listener for logins, which says nothing about users.
+	// followed users are kept in sync with the config. It is nil on a node without a SASL listener, which leaves
+	// users unchanged.
 	followed map[string]string
 	// initial users are only created. Administrators then change or delete them for good.
 	initial map[string]string

@@ -5,8 +5,8 @@ import (
 	"errors"
 )
 
-// declareUsers makes the cluster's users follow those in Kafka's variables. Like createFirstUsers, it
-// goes on in the background if the cluster can't take them yet.
+// declareUsers syncs the cluster's users with those in the Kafka environment variables. Like createFirstUsers,
+// it goes on in the background if the cluster can't take them yet.
 func (n *Node) declareUsers(c *Core, d declaration) {
 	if !n.cfg.KafkaEnv {
 		return
@@ -20,7 +20,7 @@ func (n *Node) declareUsers(c *Core, d declaration) {
 				return
 			}
 			if !warned {
-				n.log.Warn("the users in Kafka's variables could not be stored yet, and the node tries again", "error", err)
+				n.log.Warn("could not store the users from the Kafka environment variables; retrying", "error", err)
 				warned = true
 			}
 		}

@@ -120,7 +120,8 @@ func TestDynamicConfigsAreInForceAtOnce(t *testing.T) {
 	probes := dynamicProbes(n)
 	for _, d := range config.Brokers.Defs() {
 		p, ok := probes[d.Name]
-		if d.ReadOnly || d.Internal || d.Inert || slices.Contains(accessConfigs, d.Name) || slices.Contains(balanceConfigs, d.Name) || slices.Contains(letterConfigs, d.Name) {
+		if d.ReadOnly || d.Internal || d.Inert || slices.Contains(accessConfigs, d.Name) ||
+			slices.Contains(balanceConfigs, d.Name) || slices.Contains(letterConfigs, d.Name) {
 			if ok {
 				t.Errorf("%s is read-only and has a probe", d.Name)
 			}
@@ -237,7 +238,8 @@ func TestDynamicConfigsAct(t *testing.T) {
 			t.Errorf("before %s=%s: %v", name, value, err)
 		}
 		alter(t, nodes, "", set(name, value))
-		if err := one.ProduceSync(testContext(t), &kgo.Record{Topic: "t", Key: r.Key, Value: r.Value, Timestamp: r.Timestamp}).FirstErr(); !errors.Is(err, want) {
+		if err := one.ProduceSync(testContext(t), &kgo.Record{Topic: "t", Key: r.Key, Value: r.Value,
+			Timestamp: r.Timestamp}).FirstErr(); !errors.Is(err, want) {
 			t.Errorf("with %s=%s: %v, want %v", name, value, err, want)
 		}
 		takeAway(name)
@@ -306,7 +308,8 @@ func TestConfigsWithoutEffectAreToldOf(t *testing.T) {
 		c.Kafka = map[string]string{"min.insync.replicas": "2", "log.roll.jitter.ms": "5", "log.preallocate": "true"}
 	})
 	n.start()
-	if said := n.log.String(); strings.Count(said, "has no effect") != 2 || !strings.Contains(said, "name=min.insync.replicas") || !strings.Contains(said, "name=log.preallocate") {
+	if said := n.log.String(); strings.Count(said, "has no effect") != 2 || !strings.Contains(said, "name=min.insync.replicas") ||
+		!strings.Contains(said, "name=log.preallocate") {
 		t.Errorf("it said\n%s", said)
 	}
 }

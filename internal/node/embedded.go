@@ -49,8 +49,8 @@ func (n *Node) Leader(ctx context.Context, topic string, partition int32, up fun
 	return leader, nil
 }
 
-// Kill closes the node as if its process had been killed: it hands over no leaderships, answers no
-// request under way, and its connections break.
+// Kill closes the node as if its process had been killed: it transfers no leaderships, answers no in-flight
+// request, and its connections break.
 func (n *Node) Kill() error {
 	n.cancel()
 	n.wg.Wait()
@@ -60,7 +60,7 @@ func (n *Node) Kill() error {
 		_ = n.kafka.server.Shutdown(now) // cut connections are not an error here
 	}
 	if n.client != nil {
-		_ = n.client.Close() // without it nothing is handed over
+		_ = n.client.Close() // this prevents leadership transfers
 	}
 	return n.Close(now)
 }

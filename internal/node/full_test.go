@@ -237,7 +237,7 @@ func TestGroupsAndTransactionsGoOnWhileTheDisksAreFull(t *testing.T) {
 	if !errors.Is(err, kerr.CoordinatorNotAvailable) {
 		t.Errorf("a commit without any space is answered with %v", err)
 	}
-	if log := nodes[0].log.String() + nodes[1].log.String() + nodes[2].log.String(); !strings.Contains(log, "consumer groups and transactions stand still") {
+	if log := nodes[0].log.String() + nodes[1].log.String() + nodes[2].log.String(); !strings.Contains(log, "consumer groups and transactions are blocked") {
 		t.Error("no log says that consumer groups stand still")
 	}
 }
@@ -282,7 +282,7 @@ func TestReplicaThatFoundNoRoomOpensLater(t *testing.T) {
 	if got := consume(t, []*testNode{n}, "orders", 0, 1); got[0] != "kept" {
 		t.Errorf("read %q", got)
 	}
-	if n := strings.Count(n.log.String(), "a partition does not open"); n != 1 {
+	if n := strings.Count(n.log.String(), "failed to open a partition"); n != 1 {
 		t.Errorf("%d lines say that a partition does not open, one should", n)
 	}
 }

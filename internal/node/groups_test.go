@@ -289,7 +289,8 @@ func TestOffsetsTopic(t *testing.T) {
 		until(t, "every node knows of the topic", func() bool { return n.image().Topics.At(group.Topic) != nil })
 	}
 	topic := nodes[0].image().Topics.At(group.Topic)
-	if topic == nil || !topic.Internal || len(topic.Partitions) != 50 || len(topic.Partitions[0].Replicas) != 3 || topic.Configs["cleanup.policy"] != "compact" {
+	if topic == nil || !topic.Internal || len(topic.Partitions) != 50 || len(topic.Partitions[0].Replicas) != 3 ||
+		topic.Configs["cleanup.policy"] != "compact" {
 		t.Fatalf("%+v", topic)
 	}
 	if l, err := adm.ListTopicsWithInternal(testContext(t), group.Topic); err != nil || !l[group.Topic].IsInternal {
@@ -348,7 +349,8 @@ func TestGroupsBehindOneAddress(t *testing.T) {
 			return fmt.Errorf("%v, %w", list, err)
 		}
 		described, err := adm.DescribeGroups(ctx, ids...)
-		if err != nil || len(described) != len(ids) || described["a"].State != "Stable" || len(described["a"].Members) != 2 || described["a"].Members[0].ClientHost != "/127.0.0.1" {
+		if err != nil || len(described) != len(ids) || described["a"].State != "Stable" || len(described["a"].Members) != 2 ||
+			described["a"].Members[0].ClientHost != "/127.0.0.1" {
 			return fmt.Errorf("%+v, %w", described, err)
 		}
 		return nil

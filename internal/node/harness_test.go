@@ -105,7 +105,8 @@ func (n *testNode) open() error {
 	if tune.Ballast == 0 {
 		tune.Ballast = 1 << 20 // simulated disks are in memory
 	}
-	o := Options{Config: n.cfg, FS: n.fs, Clock: n.clock, Tune: &tune, Logger: slog.New(slog.NewTextHandler(n.log, &slog.HandlerOptions{Level: slog.LevelInfo}))}
+	o := Options{Config: n.cfg, FS: n.fs, Clock: n.clock, Tune: &tune,
+		Logger: slog.New(slog.NewTextHandler(n.log, &slog.HandlerOptions{Level: slog.LevelInfo}))}
 	node, err := Open(o)
 	if err == nil {
 		n.Node = node

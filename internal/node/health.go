@@ -28,12 +28,12 @@ const (
 
 // The log messages about the partitions of the cluster.
 const (
-	allSound    = "all partitions have a leader and their replicas again"
-	someLack    = "partitions lack a replica: the next failure may stop them"
+	allSound    = "all partitions have a leader and are fully replicated again"
+	someLack    = "partitions are under-replicated: another failure may make them unavailable"
 	someStopped = "partitions have no leader: clients can't use them"
 )
 
-// partitionHealth is the last judgement about the partitions of the cluster.
+// partitionHealth caches the latest health summary of the cluster's partitions.
 type partitionHealth struct {
 	remembered[gossip.Health]
 	created newGroups
@@ -76,9 +76,8 @@ func (n *Node) notes(names bool) string {
 	return n.certs.expired() + n.suffering(names)
 }
 
-// suffering lists the partitions that lack a replica or a leader, in lines for people, or only
-// counts them unless names is true. It is empty if there are none, or if this node knows nothing of
-// the cluster yet.
+// unhealthyPartitions describes the under-replicated and offline partitions as readable lines. It only counts
+// them unless names is true. The result is empty if there are none, or if the node has no metadata yet.
 func (n *Node) suffering(names bool) string {
 	c := n.core.Load()
 	if c == nil {

@@ -23,8 +23,8 @@ func keepHistory(n *Node) {
 	}
 }
 
-// RecordHistory adds the present figures of a ready node to its history, as those of a time. They
-// are the figures of the metrics, so no sleeping partition wakes.
+// RecordHistory adds a sample with the given time to a ready node's history. It reads the same counters as the
+// metrics, so it wakes no quiesced partition.
 func RecordHistory(n *Node, at time.Time) {
 	c := n.core.Load()
 	s := history.Sample{Traffic: map[string]history.Counters{}, Lags: map[history.Reader]int64{}}

@@ -17,8 +17,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
 
-// input reads and judges what a setting names: a URL, a file or a directory. It changes nothing,
-// sends no request, and leaves nothing open.
+// input reads and validates what a setting names: a URL, a file or a directory. It changes nothing, sends no
+// request, and leaves nothing open.
 type input struct {
 	flag string // empty if the errors name their setting
 	read func() error
@@ -46,9 +46,9 @@ func (n *Node) readInputs() error {
 	return nil
 }
 
-// Check finds the settings with which Open or the start after it would fail, and changes nothing.
-// cfg need not be valid. Doubts are sentences about failures that depend on the machine, on the user
-// or on the cluster's state, so that a server elsewhere may start all the same.
+// Check finds the settings with which Open or the start after it would fail, and changes nothing. cfg need not
+// be valid. doubts are warnings about failures that depend on the machine, on the user or on the cluster's
+// state, so that a server elsewhere may start all the same.
 func Check(cfg *config.Node, log *slog.Logger) (problems []config.Problem, doubts []string) {
 	n := &Node{cfg: cfg, log: log, fs: vfs.OS{}, clock: clock.System{}}
 	found := func(flag string, err error, certain bool) {
@@ -111,7 +111,7 @@ func (n *Node) hasIdentity() bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// foundsAlone reports whether the start would make a new and empty cluster of this node.
+// bootstrapsAlone reports whether starting would bootstrap a new, empty single-node cluster.
 func (n *Node) foundsAlone() bool {
 	return !n.hasIdentity() && len(n.cfg.Peers) == 0 && n.cfg.Remote.Restore == ""
 }

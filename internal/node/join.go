@@ -14,8 +14,8 @@ import (
 	"github.com/chronik-go/chronik/internal/service/reconcile"
 )
 
-// join registers a node that did not found the cluster and has none of its metadata yet. It asks
-// the nodes of --peers.
+// join registers a node that did not bootstrap the cluster and has none of its metadata yet. It asks the nodes
+// of --peers.
 func (c *Core) join(ctx context.Context) (r controller.Registered, err error) {
 	machine, err := controller.NewStateMachine(controller.MachineConfig{Logger: c.log, Clock: c.env.Clock}, 0, 0, nil)
 	if err != nil {
@@ -85,9 +85,9 @@ func (c *Core) join(ctx context.Context) (r controller.Registered, err error) {
 		r, err = ctl.Register(attempt, c.describe(at))
 		if claims && err != nil && ctx.Err() == nil && !errors.Is(err, controller.ErrNodeIdentity) && err.Error() != told {
 			told = err.Error()
-			c.stage("the place of its old data directory: " + told)
-			c.log.Warn("this node has a new data directory, and waits for the place of its old one. If the old disk is only unmounted, "+
-				"stop the node and mount it. Otherwise see chronik cluster status", "reason", err)
+			c.stage("the cluster to retire its old data directory: " + told)
+			c.log.Warn("this node has a new data directory, and waits for the cluster to retire its old one. If the old "+
+				"disk is only unmounted, stop the node and mount it. Otherwise see chronik cluster status", "reason", err)
 		}
 		return err
 	})
@@ -101,7 +101,7 @@ func (c *Core) Register(ctx context.Context, at []metadata.Endpoint) error {
 	err := reconcile.Register(ctx, c.env.Clock, c.log, func(attempt context.Context) error {
 		r, err := c.controller.Register(attempt, self)
 		if err == nil && len(r.Node.Endpoints) < len(self.Endpoints) {
-			err = errors.New("the controller runs the release before, which does not know this node's listeners: upgrade all nodes")
+			err = errors.New("the controller runs an older release that does not support this node's listeners: upgrade all nodes")
 		}
 		if err == nil {
 			_, err = c.metadata.Await(attempt, r.Index)

@@ -22,12 +22,14 @@ func (n *Node) openKafka(c *Core) (err error) {
 	l := n.cfg.Limits
 	var listeners []server.ListenerConfig
 	for _, l := range n.cfg.Listeners() {
-		listeners = append(listeners, server.ListenerConfig{Name: l.Name, Protocol: l.Protocol, Addr: l.Addr, TLS: n.listenerTLS(l), ClientName: n.certs.clientName})
+		listeners = append(listeners, server.ListenerConfig{Name: l.Name, Protocol: l.Protocol, Addr: l.Addr,
+			TLS: n.listenerTLS(l), ClientName: n.certs.clientName})
 	}
 	n.kafka.server, err = server.New(server.Config{
 		Listeners: listeners, Handler: c.broker, Logger: n.log, Registerer: n.reg, ExplainTLS: n.certs.explain, Refused: n.refusedCertificate,
 		MaxFrameBytes: int(l.MaxFrameBytes), MaxConnections: l.MaxConnections, MaxConnectionsPerAddr: l.MaxConnectionsPerAddr,
-		MaxBytes: l.RequestMemory, MaxInFlightBytes: produceBytes(l), MaxResponseBytes: l.FetchMemory + l.ResponseMemory, MemoryPressure: c.broker.MemoryPressure, IdleTimeout: l.IdleTimeout,
+		MaxBytes: l.RequestMemory, MaxInFlightBytes: produceBytes(l), MaxResponseBytes: l.FetchMemory + l.ResponseMemory,
+		MemoryPressure: c.broker.MemoryPressure, IdleTimeout: l.IdleTimeout,
 	})
 	return err
 }
@@ -43,7 +45,7 @@ func endpoints(listeners []config.Listener, port func(l config.Listener) int32) 
 	for i, l := range listeners {
 		out[i] = metadata.Endpoint{Listener: l.Name, Host: l.Host, Port: l.Port}
 		switch {
-		case len(listeners) >= controller.MaxEndpoints: // the kinds take the place of an endpoint
+		case len(listeners) >= controller.MaxEndpoints: // encoding the kinds would need one more endpoint
 		case l.OneAddress:
 			out[i].Kind = metadata.OneAddress
 		default:
@@ -56,9 +58,9 @@ func endpoints(listeners []config.Listener, port func(l config.Listener) int32) 
 	return out
 }
 
-// serve registers the node with the cluster and opens the ports for clients. If the kernel chooses
-// a port they are bound first, because the registration names it. Clients then wait for the
-// registration, because the node's image may lack the permissions that are in force.
+// serve registers the node with the cluster and opens the ports for clients. If the kernel chooses a port they
+// are bound first, because the registration names it. Clients then wait for the registration, because the
+// node's image may lack the current ACLs.
 //
 // checked are the metadata for which the fence was checked.
 func (n *Node) serve(c *Core, checked *metadata.Image) error {

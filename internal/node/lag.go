@@ -34,10 +34,10 @@ type groupLag struct {
 	sum, most    int64 // of all partitions, and of the one with the most
 }
 
-// groupLags are those of the groups that a node coordinates, the largest first.
+// groupLags holds the lag of the groups that a node coordinates, largest first.
 type groupLags struct {
 	all  []groupLag
-	left int // pairs of a group and a topic that are not among them, and groups that were not looked at
+	left int // omitted group-topic pairs, plus the groups that were not examined
 }
 
 func (c *Core) findLags() groupLags {
@@ -79,13 +79,15 @@ func (c *Core) registerGroups(reg prometheus.Registerer) {
 			emit([]string{l.group, l.topic}, float64(l.sum), float64(l.most))
 		}
 	}}
-	l.add(prometheus.GaugeValue, "group_lag_records", "Lag of the consumer groups coordinated here in all partitions of a topic, in offsets. "+
-		"At most 1000 pairs of a group and a topic have series, those with the most.", "group", "topic")
-	l.add(prometheus.GaugeValue, "group_lag_max_records", "The largest lag of a consumer group coordinated here in one partition of a topic, in offsets.", "group", "topic")
+	l.add(prometheus.GaugeValue, "group_lag_records", "Total lag of a consumer group in a topic, in offsets, reported by "+
+		"its coordinator. Limited to the 1000 group-topic pairs with the highest lag.", "group", "topic")
+	l.add(prometheus.GaugeValue, "group_lag_max_records",
+		"Highest partition lag of a consumer group in a topic, in offsets, reported by its coordinator.", "group", "topic")
 	reg.MustRegister(l)
 	m := metrics{reg: reg}
-	m.gauge("group_lags_left_out", "Pairs of a group and a topic without series of their lag, because there are too many.", func() float64 {
+	m.gauge("group_lags_left_out", "Group-topic pairs omitted from the lag metrics because of the cardinality limit.", func() float64 {
 		return float64(lags().left)
 	})
-	m.gauge("groups_memory_bytes", "Approximate memory of the consumer groups coordinated here: their members and their offsets.", func() float64 { return float64(c.coordinator.Memory()) })
+	m.gauge("groups_memory_bytes", "Approximate memory used by the members and offsets of the groups that this node coordinates.",
+		func() float64 { return float64(c.coordinator.Memory()) })
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
-// A replica's write-ahead log is damaged, and its segment has the only sound copy of a batch. It is
+// A replica's write-ahead log is damaged, and its segment has the only healthy copy of a batch. It is
 // kept until the others have the batch again.
 func TestAFencedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
 	long.TestOrRace(t)
@@ -52,9 +52,9 @@ func TestAFencedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
 		until(t, "the damage is found", func() bool { return n == fenced || n.core.Load().partitions.Health().Damaged > 0 })
 	}
 	fenced.start()
-	replaced := func() bool { return strings.Contains(fenced.log.String(), "any more is replaced") }
+	replaced := func() bool { return strings.Contains(fenced.log.String(), "replacing a corrupt replica") }
 	until(t, "the node has an answer", func() bool {
-		return replaced() || strings.Contains(fenced.log.String(), "leader has damaged records")
+		return replaced() || strings.Contains(fenced.log.String(), "leader has corrupt records")
 	})
 	if replaced() {
 		until(t, "the file is deleted", func() bool { _, err := vfs.ReadFile(fenced.fs, files[fenced], 1<<20); return err != nil })
@@ -78,7 +78,7 @@ func TestAFencedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
 	}
 }
 
-// A partition is to keep only a replica whose repair takes long. The sound ones stay until it ends.
+// A partition is to keep only a replica whose repair takes long. The healthy ones stay until it ends.
 func TestSoundReplicasStayUntilTheRemainingOneIsRepaired(t *testing.T) {
 	long.TestOrRace(t)
 	t.Parallel()
@@ -181,7 +181,7 @@ func TestSoundReplicasStayForTwoDamagedOnesUnderANewLeader(t *testing.T) {
 	}
 }
 
-// withKeptReplica has a partition give up a replica whose node is down, and that has the only sound
+// withKeptReplica has a partition give up a replica whose node is down, and that has the only healthy
 // copy of a batch. The node returns, and keeps the file. flip damages or restores a node's batch.
 // If moved is set, the replica has come to its node by a move.
 func withKeptReplica(t *testing.T, moved bool) (nodes []*testNode, leader, sound *testNode, flip func(*testNode), deleted func() bool) {
@@ -221,7 +221,7 @@ func withKeptReplica(t *testing.T, moved bool) (nodes []*testNode, leader, sound
 	sound.start()
 	deleted = func() bool { _, err := vfs.ReadFile(sound.fs, files[sound], 1<<20); return err != nil }
 	until(t, "the node has an answer", func() bool {
-		return deleted() || strings.Contains(sound.log.String(), "leader has damaged records")
+		return deleted() || strings.Contains(sound.log.String(), "leader has corrupt records")
 	})
 	if deleted() {
 		t.Fatal("the only sound copy was deleted")

@@ -22,8 +22,8 @@ func newLinks(c *Core) *link.Service {
 	}))
 }
 
-// systemDeadline is a context with a deadline by the node's clock, which it reports by the
-// system's. Package net reads every deadline by that clock.
+// systemDeadline converts a context's deadline from the node's trusted clock to the system clock, which package
+// net uses for all deadlines.
 type systemDeadline struct {
 	context.Context
 	now func() time.Time
@@ -46,11 +46,14 @@ func (c *Core) registerLinks(reg prometheus.Registerer) {
 			emit([]string{f.Link}, float64(f.LagMs)/1000, float64(f.Lag), float64(f.Missed), float64(f.Failed), float64(f.Problems), float64(f.Bytes))
 		}
 	}}
-	l.add(prometheus.GaugeValue, "link_lag_seconds", "Age of the newest end of the source that a mirrored partition led here has reached, at most. It grows while the source is unreachable.", "link")
-	l.add(prometheus.GaugeValue, "link_lag_offsets", "Offsets that the mirrored partitions led here are known to lack.", "link")
-	l.add(prometheus.GaugeValue, "link_missed_offsets", "Offsets of the mirrored partitions led here that the source deleted before they were copied.", "link")
-	l.add(prometheus.GaugeValue, "link_failed_partitions", "Mirrored partitions led here that have stopped for good.", "link")
-	l.add(prometheus.GaugeValue, "link_problems", "Problems with copying topics, groups and ACLs, or with a source that grows after a promotion. Only the controller has any.", "link")
+	l.add(prometheus.GaugeValue, "link_lag_seconds", "Highest replication lag among the mirror partitions that this node "+
+		"leads: the age of the last source end offset reached. It grows while the source is unreachable.", "link")
+	l.add(prometheus.GaugeValue, "link_lag_offsets", "Known replication lag of the mirror partitions that this node leads, in offsets.", "link")
+	l.add(prometheus.GaugeValue, "link_missed_offsets",
+		"Offsets that the source deleted before they were replicated, in the mirror partitions that this node leads.", "link")
+	l.add(prometheus.GaugeValue, "link_failed_partitions", "Permanently failed mirror partitions that this node leads.", "link")
+	l.add(prometheus.GaugeValue, "link_problems", "Problems with replicating topics, groups and ACLs, or with writes to "+
+		"the source after a promotion. Only the controller reports them.", "link")
 	l.add(prometheus.CounterValue, "link_fetched_bytes_total", "Bytes of record batches that this node has fetched from the source.", "link")
 	reg.MustRegister(l)
 }

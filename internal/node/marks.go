@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// markInterval is the time between two marks of the data directory, while the node writes. A
-	// copy that is older than this is detected.
+	// markInterval is how often a node that is writing adds a generation mark to its data directory
+	// (bootstrap.Marks). A copy that is older than this is detected as stale.
 	markInterval = time.Minute
 	// learnInterval is how often the marks learnt from other nodes are made durable.
 	learnInterval = 10 * time.Second

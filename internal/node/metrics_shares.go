@@ -11,7 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
 
-// queueFigures are the sums for a share group over the partitions of a topic that are led here.
+// queueStats aggregates a share group's state over the partitions of a topic that this node leads.
 type queueFigures struct {
 	group, topic string
 	lag, locks   int64
@@ -20,8 +20,7 @@ type queueFigures struct {
 	atRisk       int // partitions
 }
 
-// findQueues returns the figures of all pairs of a share group and a topic, the longest queue
-// first.
+// findQueues returns the statistics of all pairs of a share group and a topic, the longest queue first.
 func (c *Core) findQueues() (all []*queueFigures) {
 	known := map[[2]string]*queueFigures{}
 	for _, p := range c.partitions.Partitions() {
@@ -69,7 +68,7 @@ func fullPartitions(partitions *partition.Manager) map[string]int {
 	return full
 }
 
-// registerShareLimits registers the metric of the bounds that keep records from share groups.
+// registerShareLimits registers the metric of the limits that block delivery to share groups.
 func (c *Core) registerShareLimits(reg prometheus.Registerer, queues func() []*queueFigures) {
 	l := &labelled{collect: func(emit func([]string, ...float64)) {
 		series := map[[3]string]int{}
@@ -89,9 +88,10 @@ func (c *Core) registerShareLimits(reg prometheus.Registerer, queues func() []*q
 			emit(labels[:], float64(n))
 		}
 	}}
-	l.add(prometheus.GaugeValue, "share_limited_partitions", "Partitions led here in which a limit keeps records from a share group: "+
-		"locks, retries, letters, memory, groups, sessions, waiting, decoding or failover. There is a series only while that lasts. "+
-		"The group is empty for the limit groups, and beyond 1000 series.", "group", "topic", "limit")
+	l.add(prometheus.GaugeValue, "share_limited_partitions", "Partitions that this node leads in which a limit blocks "+
+		"delivery to a share group: locks, retries, letters, memory, groups, sessions, waiting, decoding or "+
+		"failover. The series exists only while the limit applies. The group label is empty for the groups limit, "+
+		"and beyond 1000 series.", "group", "topic", "limit")
 	reg.MustRegister(l)
 }
 
@@ -110,18 +110,23 @@ func (c *Core) registerShares(reg prometheus.Registerer) {
 			}
 		}
 	}}
-	l.add(prometheus.GaugeValue, "share_lag_records", "Records that a share group has yet to finish, in the partitions of a topic that are led here. "+
-		"Add up the nodes. At most 1000 pairs of a group and a topic have series, those with the most.", "group", "topic")
-	l.add(prometheus.GaugeValue, "share_locked_records", "Records that the members of a share group hold, in the partitions of a topic that are led here.", "group", "topic")
-	l.add(prometheus.GaugeValue, "share_scheduled_records", "Those of a share group's unfinished records that wait for their time, as far as the leaders here have read ahead.", "group", "topic")
-	l.add(prometheus.GaugeValue, "share_blocked_records", "Those of a share group's unfinished records that are due, and wait for an earlier one with their key.", "group", "topic")
-	l.add(prometheus.GaugeValue, "share_expiring_partitions", "Partitions led here in which retention will soon remove unfinished records of a share group that orders, delays or keeps them.", "group", "topic")
+	l.add(prometheus.GaugeValue, "share_lag_records", "Unfinished records of a share group in the partitions that this "+
+		"node leads. Sum over all nodes. Limited to the 1000 group-topic pairs with the highest lag.", "group", "topic")
+	l.add(prometheus.GaugeValue, "share_locked_records", "Records acquired by share group members in the partitions that this node leads.", "group", "topic")
+	l.add(prometheus.GaugeValue, "share_scheduled_records",
+		"Unfinished records of a share group that are scheduled for later delivery, as far as this node has read ahead.", "group",
+		"topic")
+	l.add(prometheus.GaugeValue, "share_blocked_records",
+		"Unfinished records of a share group that are due, but blocked by an earlier record with the same key.", "group", "topic")
+	l.add(prometheus.GaugeValue, "share_expiring_partitions", "Partitions that this node leads in which retention will "+
+		"soon remove unfinished records of a share group that orders, delays or keeps them.", "group", "topic")
 	reg.MustRegister(l)
 	c.registerShareLimits(reg, queues)
 
 	m, shares, counts := metrics{reg: reg, subsystem: "share"}, c.broker.Shares(), c.partitions.ShareCounts()
 	of := func(f func() int64) func() float64 { return func() float64 { return float64(f()) } }
-	m.gauge("dead_letters_waiting", "Records of the partitions led here whose dead letters are not written yet. If they stay, the log says why.", func() (n float64) {
+	m.gauge("dead_letters_waiting", "Records waiting to be written to a dead-letter topic, in the partitions that this "+
+		"node leads. If they remain, the server log has the cause.", func() (n float64) {
 		for _, p := range c.partitions.Partitions() {
 			if p.Leading() != 0 {
 				p.Shares().Read(func(st *share.State, _ uint64) {
@@ -132,11 +137,11 @@ func (c *Core) registerShares(reg prometheus.Registerer) {
 		}
 		return n
 	})
-	m.counter("dead_letters_total", "Dead letters written.", of(shares.LettersWritten))
+	m.counter("dead_letters_total", "Dead-letter records written.", of(shares.LettersWritten))
 	m.gauge("sessions", "Share sessions on this node.", func() float64 { return float64(shares.Sessions()) })
-	m.counter("delivered_records_total", "Records delivered to members of share groups, each time anew.", of(counts.Delivered.Load))
-	m.counter("expired_records_total", "Records whose member has not answered before their locks expired.", of(counts.Expired.Load))
-	m.counter("dropped_records_total", "Records that were rejected or have used up their attempts, in groups without dead letters.", of(shares.Dropped))
+	m.counter("delivered_records_total", "Records delivered to share group members, including redeliveries.", of(counts.Delivered.Load))
+	m.counter("expired_records_total", "Records whose acquisition lock expired before they were acknowledged.", of(counts.Expired.Load))
+	m.counter("dropped_records_total", "Records that were rejected or reached the delivery limit, in groups without a dead-letter topic.", of(shares.Dropped))
 	for t, name := range []string{"gap", "accept", "release", "reject", "renew"} {
 		m.labels = prometheus.Labels{"type": name}
 		m.counter("acknowledged_records_total", "Records that members of share groups have acknowledged, by type.", of(counts.Acknowledged[t].Load))

@@ -83,9 +83,10 @@ type producer struct {
 
 func startProducer(t *testing.T, nodes []*testNode, topic string) *producer {
 	log := &logBuffer{}
-	p := &producer{t: t, nodes: nodes, topic: topic, log: log, client: client(t, nodes, kgo.ProducerLinger(0), kgo.WithLogger(kgo.BasicLogger(log, kgo.LogLevelInfo, func() string {
-		return time.Now().Format("15:04:05.000 ")
-	})))}
+	p := &producer{t: t, nodes: nodes, topic: topic, log: log, client: client(t, nodes, kgo.ProducerLinger(0),
+		kgo.WithLogger(kgo.BasicLogger(log, kgo.LogLevelInfo, func() string {
+			return time.Now().Format("15:04:05.000 ")
+		})))}
 	p.ctx, p.stop = context.WithCancel(t.Context())
 	p.wg.Go(func() {
 		for i := 0; p.ctx.Err() == nil; i++ {
@@ -195,7 +196,8 @@ func createOn(t *testing.T, nodes []*testNode, topic string, on ...int32) {
 	t.Helper()
 	asked := false
 	eventually(t, func() error { // as in reassign
-		res := nodes[0].core.Load().controller.CreateTopics(testContext(t), []controller.NewTopic{{Name: topic, Partitions: -1, ReplicationFactor: -1, Assignments: [][]int32{on}}}, false)
+		res := nodes[0].core.Load().controller.CreateTopics(testContext(t),
+			[]controller.NewTopic{{Name: topic, Partitions: -1, ReplicationFactor: -1, Assignments: [][]int32{on}}}, false)
 		if asked && errors.Is(res[0].Err, controller.ErrTopicExists) {
 			return nil
 		}
@@ -228,7 +230,8 @@ func TestPartitionMovesUnderLoad(t *testing.T) {
 	eventually(t, func() error {
 		for _, n := range nodes {
 			for _, log := range n.wal.Groups() {
-				if log != metadata.MetadataGroup && !slices.ContainsFunc(after.Replicas, func(r metadata.Replica) bool { return r.Log == log && r.Node == n.cfg.ID() }) {
+				if log != metadata.MetadataGroup && !slices.ContainsFunc(after.Replicas,
+					func(r metadata.Replica) bool { return r.Log == log && r.Node == n.cfg.ID() }) {
 					return fmt.Errorf("node %d still has log %d", n.cfg.ID(), log)
 				}
 			}

@@ -1,5 +1,5 @@
-// Package node connects the parts of a running Chronik node. It opens each part after those that it
-// needs, and closes them in reverse. No other package names the concrete types of all parts.
+// Package node wires together the components of a running Chronik broker. It opens them in dependency order and
+// closes them in reverse. No other package refers to the concrete types of all components.
 package node
 
 import (
@@ -57,8 +57,7 @@ type Options struct {
 	// Clock is the machine's clock. Nil stands for the system's clock, which connections and
 	// the write-ahead log use in any case.
 	Clock clock.Clock
-	// Console makes the pages that the admin address serves to people, and is closed before the
-	// node. It may be nil.
+	// Console creates the web console for the admin listener. It is closed before the node, and may be nil.
 	Console func(*Node) Console
 	// Tune changes limits that have no setting, for tests.
 	Tune *Tuning
@@ -113,9 +112,9 @@ type Node struct {
 	closeOnce sync.Once
 }
 
-// Open opens the data directory and the listeners, and starts the node in the background. Ready
-// says when it serves clients, and Failed when it can't go on. Errors are for a person to correct.
-// After an error nothing is left open or changed.
+// Open opens the data directory and the listeners, and starts the node in the background. Ready says when it
+// serves clients, and Failed when it can't go on. Errors need an operator's action. After an error nothing is
+// left open or changed.
 func Open(o Options) (*Node, error) {
 	if o.FS == nil {
 		o.FS = vfs.OS{}
@@ -127,7 +126,8 @@ func Open(o Options) (*Node, error) {
 		o.Clock = clock.System{}
 	}
 	log, flushLog := loglines.Sum(o.Logger)
-	n := &Node{cfg: o.Config, log: log, flushLog: flushLog, fs: o.FS, clock: o.Clock, tune: o.Tune, cleanerMemory: o.CleanerMemory, reg: prometheus.NewRegistry(),
+	n := &Node{cfg: o.Config, log: log, flushLog: flushLog, fs: o.FS, clock: o.Clock, tune: o.Tune,
+		cleanerMemory: o.CleanerMemory, reg: prometheus.NewRegistry(),
 		audit:  auth.NewAudit(o.Logger, o.Clock),
 		status: status{ready: make(chan struct{}), failed: make(chan struct{})}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
@@ -150,7 +150,7 @@ func Open(o Options) (*Node, error) {
 			n.fail(err)
 		}
 	})
-	if o.Console != nil { // also if this node's console is off, because those of the others ask
+	if o.Console != nil { // even with this node's console off, because other nodes query the history
 		n.wg.Go(func() { keepHistory(n) })
 	}
 	return n, nil
@@ -286,7 +286,7 @@ func (n *Node) openLog() (err error) {
 	}
 	n.wal, err = wal.Open(o)
 	if errors.Is(err, syscall.ENOSPC) && diskspace.UseBallast(n.fs, n.cfg.DataDir, n.log) {
-		n.wal, err = wal.Open(o) // the copies of entries in extents may need more than MakeRoom expects
+		n.wal, err = wal.Open(o) // the copies of entries in extents may need more than FreeBallastIfLow expects
 	}
 	if errors.Is(err, wal.ErrEmpty) {
 		return missing
@@ -302,7 +302,8 @@ func (n *Node) openPeers() (err error) {
 	clusterID := func() string { return n.formation.Identity().ClusterID }
 	tc := transport.Config{
 		NodeID: n.cfg.ID(), ClusterID: clusterID, ClusterVersion: n.clusterVersion, Dir: n.id.Dir, Listen: n.cfg.RaftAddr, Advertise: n.cfg.PeerAddr(),
-		Hello: n.peers.hello, Marks: n.peers.marks, Verify: n.peers.verify, Security: n.certs.peers, Checksum: record.Checksum, Logger: n.log, Clock: clock.System{},
+		Hello: n.peers.hello, Marks: n.peers.marks, Verify: n.peers.verify, Security: n.certs.peers, Checksum: record.Checksum,
+		Logger: n.log, Clock: clock.System{},
 		BulkBytes: int(n.cfg.Limits.PeerMemory / 2), ForwardBytes: int(n.cfg.Limits.PeerMemory / 2),
 		MaxConnections: config.PeerConnections, MaxConnectionsPerAddr: config.PeerConnectionsPerAddr,
 	}
@@ -373,7 +374,8 @@ func (n *Node) run() error {
 	n.waitingFor("the cluster's metadata")
 	core := CoreConfig{
 		Config: n.cfg, Identity: n.formation.Identity(), FS: n.fs, Clock: n.clock, Tune: n.tune, WAL: n.wal, Peers: n.client, Logger: n.log, Audit: n.audit,
-		Registerer: n.reg, Fail: n.fail, Stage: n.waitingFor, CleanerMemory: n.cleanerMemory, Older: n.releases.AnyOlder, Current: n.notCurrent, Opened: n.acceptCalls,
+		Registerer: n.reg, Fail: n.fail, Stage: n.waitingFor, CleanerMemory: n.cleanerMemory, Older: n.releases.AnyOlder,
+		Current: n.notCurrent, Opened: n.acceptCalls,
 		Restored:   n.marks.Load().Fresh(),
 		Follow:     n.formation.Follow,
 		Stores:     n.stores,
@@ -407,7 +409,8 @@ func (n *Node) run() error {
 	c.Start()
 	n.wg.Go(func() { n.peers.watchRecoveries(c) })
 	metrics{reg: n.reg, subsystem: "peer"}.gauge("port_open",
-		"1 while ACLs are enforced, but any program that reaches this node's port for other nodes can join the cluster and bypass them; otherwise 0.",
+		"1 while ACLs are enforced, but any program that reaches this node's peer port can join the cluster and bypass "+
+			"them; otherwise 0.",
 		func() float64 { return truth(n.admitsStrangers(c)) })
 	c.registerMetrics(n.reg, func() gossip.Health { return n.health.of(c) })
 	if err := n.serve(c, checked); err != nil {
@@ -438,13 +441,13 @@ func first(err error) error {
 	return err
 }
 
-// drain hands leaderships over, so that other nodes serve while this one stops, and then answers
-// the requests under way.
+// drain transfers leaderships, so that other nodes serve while this one stops, and then completes the in-flight
+// requests.
 func (n *Node) drain(ctx context.Context, c *Core) {
 	if n.Err() == nil {
 		handover, done := context.WithTimeout(ctx, 4*time.Second)
 		if left := c.balancer.HandOver(handover, n.cfg.Limits.ElectionTimeout); left > 0 {
-			n.log.Warn("not all leaderships were handed over", "left", left)
+			n.log.Warn("not all leadership transfers completed", "left", left)
 		}
 		done()
 	}
@@ -462,9 +465,9 @@ func (n *Node) drain(ctx context.Context, c *Core) {
 	}
 }
 
-// Close hands leaderships over, answers the requests under way, writes everything to disk, and
-// closes the parts in reverse. ctx bounds the handing over and the requests. Acknowledged records
-// are on disk in any case. Close may be called again.
+// Close transfers leaderships, completes in-flight requests, flushes everything to disk, and closes the
+// components in reverse order. ctx bounds the transfers and the requests. Acknowledged records are on disk in
+// any case. Close is idempotent.
 func (n *Node) Close(ctx context.Context) error {
 	var errs []error
 	n.closeOnce.Do(func() {
@@ -481,7 +484,7 @@ func (n *Node) Close(ctx context.Context) error {
 		if c := n.core.Load(); c != nil {
 			began := time.Now()
 			if n.Err() == nil {
-				n.log.Info("stopping: other nodes take over what this one leads")
+				n.log.Info("stopping: transferring leadership to other nodes")
 			}
 			defer func() {
 				n.flushLog()

@@ -21,7 +21,7 @@ type peers struct {
 	callers    callers
 	configured map[int32]string // the addresses of --peers, by node
 
-	invitations chan bootstrap.Identity // has room for one
+	invitations chan bootstrap.Identity // has capacity 1
 	excluded    excludedPeers
 }
 

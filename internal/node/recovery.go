@@ -14,7 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
 
-// foundAgain carries out the order of `chronik recover`, if the node has one.
+// rebootstrap performs the recovery that `chronik recover` has requested, if any.
 func (c *Core) foundAgain(ctx context.Context) error {
 	e := c.env
 	f := recovery.Founding{
@@ -54,8 +54,8 @@ func (p *peers) invite(ctx context.Context, n *metadata.Node) error {
 	return err
 }
 
-// invitation returns what follows the incarnation in the payload of this node's Hello: the order of
-// its recovery as JSON, while the node starts.
+// invitation returns what follows the incarnation in the payload of this node's Hello: its recovery request as
+// JSON, while the node starts.
 func (p *peers) invitation() []byte {
 	order := p.node.formation.Identity().Recovery
 	if order == nil || p.node.core.Load() != nil {

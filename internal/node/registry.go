@@ -24,7 +24,7 @@ func newRegistry(c *Core) (*registry.Registry, error) {
 	})
 }
 
-// claimSchemas implements registry.Config.Claim. The topic is replicated as that of groups is.
+// claimSchemas implements registry.Config.Claim. The topic has the replication factor of __consumer_offsets.
 func (c *Core) claimSchemas(ctx context.Context) error {
 	t := c.metadata.Image().Topics.At(metadata.SchemasTopic)
 	if !t.OfRegistry() {
@@ -45,7 +45,8 @@ func (c *Core) claimSchemas(ctx context.Context) error {
 	case len(t.Partitions) != 1:
 		return registry.Unusable("the topic %s has %d partitions, and a schema registry needs it with one", t.Name, len(t.Partitions))
 	case !metadata.Marked(t.Configs):
-		return registry.Unusable("the topic %s may belong to another registry: stop that one, and then run chronik topic alter %[1]s --set %s=true", t.Name, config.RegistryMark)
+		return registry.Unusable("the topic %s may belong to another registry: stop that one, and then run chronik "+
+			"topic alter %[1]s --set %s=true", t.Name, config.RegistryMark)
 	}
 	if err := c.controller.RequireVersion(ctx, transport.RegistryVersion); errors.Is(err, controller.ErrOlderNode) {
 		return registry.Unusable("the schema registry can't be used yet: %v", err)
@@ -90,8 +91,8 @@ type registryPort struct {
 	registryConfig atomic.Pointer[httpserver.RegistryConfig]
 }
 
-// AskRegistry answers a request of the registry's API for a person in the console. It fails on a node
-// that does not serve the registry, and for a person without a login if the registry asks for one.
+// AskRegistry serves a schema registry request for a console user. It fails if this node does not serve the
+// registry, or if the user is anonymous and the registry requires authentication.
 func (p *registryPort) AskRegistry(ctx context.Context, as auth.Connection, req registry.Request) (status int, body []byte, err error) {
 	cfg := p.registryConfig.Load()
 	if cfg == nil {
@@ -101,7 +102,7 @@ func (p *registryPort) AskRegistry(ctx context.Context, as auth.Connection, req 
 	if name := cmp.Or(as.Certificate, as.User); name != "" {
 		may.Principal = auth.User(name)
 	} else if !cfg.Open {
-		return 0, nil, errors.New("the schema registry asks for a login: use chronik schema register --user")
+		return 0, nil, errors.New("the schema registry requires authentication: use chronik schema register --user")
 	}
 	if may.Policy, err = cfg.Policy(ctx, as.User != ""); err != nil {
 		return 0, nil, err

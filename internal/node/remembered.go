@@ -7,16 +7,16 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
-// remembered caches a figure that is computed from every partition. Several metrics are parts of
-// one such figure, and any client may ask for them at any time.
+// cachedValue caches a value that is computed from every partition. Several metrics share one such value, and
+// any client may scrape them at any time.
 type remembered[T any] struct {
-	mu    sync.Mutex // held while the figure is found
+	mu    sync.Mutex // held while the value is computed
 	known bool
 	at    time.Time
 	last  T
 }
 
-// get returns the cached figure if it is younger than age, and otherwise computes it.
+// get returns the cached value if it is younger than age, and otherwise computes it.
 func (r *remembered[T]) get(clk clock.Clock, age time.Duration, find func() T) T {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -114,7 +114,8 @@ func TestCertificatesAloneCloseTheNode(t *testing.T) {
 	if err := cfg.Validate(); err != nil {
 		t.Fatal(err)
 	}
-	if l := cfg.Listeners(); len(l) != 1 || l[0].Protocol != config.SSL || l[0].ClientAuth != config.ClientAuthRequired || !cfg.AdminIsLocal() || cfg.PeerSecurity() != config.PeerTLSRequired {
+	if l := cfg.Listeners(); len(l) != 1 || l[0].Protocol != config.SSL || l[0].ClientAuth != config.ClientAuthRequired ||
+		!cfg.AdminIsLocal() || cfg.PeerSecurity() != config.PeerTLSRequired {
 		t.Errorf("listeners %+v, peers %s", l, cfg.PeerSecurity())
 	}
 	n := newTestNode(t, 1, func(c *config.Node) { c.CertsDir, c.KafkaAddr = cfg.CertsDir, "ssl://127.0.0.1:0" })
@@ -128,7 +129,8 @@ func TestCertificatesAloneCloseTheNode(t *testing.T) {
 			t.Errorf("%s a client is served", name)
 		}
 	}
-	const want = `msg="a login was refused" principal="" host=127.0.0.1 operation=Login resource=Listener name=SSL reason="tls: client didn't provide a certificate"`
+	const want = `msg="a login was refused" principal="" host=127.0.0.1 operation=Login resource=Listener name=SSL ` +
+		`reason="tls: client didn't provide a certificate"`
 	eventually(t, func() error { // the client may hear of it first
 		if !strings.Contains(n.log.String(), want) {
 			return fmt.Errorf("the log lacks %s", want)

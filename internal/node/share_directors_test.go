@@ -160,7 +160,7 @@ func TestDeadLettersWaitWhileTheirDirectorLacksARight(t *testing.T) {
 	j.revoke(writeLetters)
 	j.grant(readJobs)
 	j.rejectFirst()
-	j.awaitWaitingLetters(`User:ANONYMOUS has directed the letters of group "g", and lacks the permission Write on topic "dlq.jobs"`)
+	j.awaitWaitingLetters(`User:ANONYMOUS configured the dead-letter queue of group "g", and lacks the permission Write on topic "dlq.jobs"`)
 	j.revoke(readJobs)
 	j.grant(writeLetters)
 	j.awaitWaitingLetters(`lacks the permission Read on topic "jobs"`)

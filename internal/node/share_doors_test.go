@@ -14,7 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
-// In these tests alice directs the letters of group "g". The anonymous clients are another team.
+// In these tests alice directs the dead-letter records of group "g". The anonymous clients are another team.
 
 const alice = auth.Principal("User:alice")
 
@@ -48,7 +48,7 @@ func (j *jobs) enforceOnly(allowWithoutACL bool) {
 	j.decided(j.nodes[0].core.Load().controller.AlterConfigs(testContext(j.t), []controller.ConfigChange{change}, false)[0].Err)
 }
 
-// lettersWritten waits until the letter of the only job is written or refused, and says which.
+// lettersWritten waits until the dead-letter record of the only job is written or refused, and says which.
 func (j *jobs) lettersWritten() bool {
 	j.t.Helper()
 	written := false
@@ -101,7 +101,7 @@ func TestLettersThatWaitForAnACLDoNotGoToWhoeverCreatesTheirTopic(t *testing.T) 
 	}
 }
 
-// The other team may configure the group and read the letters, but may not read the jobs.
+// The other team may configure the group and read the dead-letter records, but may not read the jobs.
 func TestTurningCopiesOnBeforeThereIsATopicNeedsReadOnTheJobsToo(t *testing.T) {
 	long.Test(t)
 	j := startUndirectedJobs(t, 1)
@@ -143,13 +143,13 @@ func TestTurningCopiesOnBeforeThereAreJobsShowsNoJobsEither(t *testing.T) {
 	j.want("turning copies on", j.setAsClient(j.nodes[0], false, config.DeadLetterCopy, "true"), nil)
 	j.grant(readJobs) // For a moment the clients stand for alice's workers.
 	j.subscribe()
-	j.directAsAlice(map[string]string{config.DeadLetterTopic: "dlq.absent"}) // So the letter has to wait.
+	j.directAsAlice(map[string]string{config.DeadLetterTopic: "dlq.absent"}) // So the dead-letter record has to wait.
 	j.grant(rightOfAlice(auth.Write, "dlq.absent"))
 	j.rejectFirst()
 	j.revoke(readJobs)
 
 	j.directAsAlice(map[string]string{config.DeadLetterTopic: "dlq.jobs"})
-	j.awaitWaitingLetters("User:ANONYMOUS has turned on the copies")
+	j.awaitWaitingLetters("User:ANONYMOUS enabled record copying")
 	j.directAsAlice(map[string]string{config.DeadLetterCopy: "true"})
 	j.want("the letter, once alice asks for copies herself", consume(t, j.nodes, "dlq.jobs", 0, 1)[0], "job 0")
 }

@@ -80,7 +80,7 @@ func startJobsWithLetters(t *testing.T, compression string) *jobs {
 	return j
 }
 
-// The first letter fits with gzip, but not as its topic stores it.
+// The first dead-letter record fits with gzip, but not as its topic stores it.
 func TestShareDeadLettersReachATopicWithItsOwnCompression(t *testing.T) {
 	long.TestOrRace(t)
 	j := startJobsWithLetters(t, "uncompressed")
@@ -91,7 +91,7 @@ func TestShareDeadLettersReachATopicWithItsOwnCompression(t *testing.T) {
 	j.await("progress", "[2+0]", j.progress)
 }
 
-// A partition would refuse the largest records once the letter's headers are added.
+// A partition would refuse the largest records once the dead-letter record's headers are added.
 func TestShareDeadLetterOfAHugeRecordHasOnlyHeaders(t *testing.T) {
 	long.TestOrRace(t)
 	const size = 17 << 20

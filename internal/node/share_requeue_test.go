@@ -15,7 +15,7 @@ import (
 	uiclient "github.com/chronik-go/chronik/internal/ui/client"
 )
 
-// startWithLetter returns a cluster in which a job with a timestamp has got a letter without a copy.
+// startWithLetter returns a cluster in which a job with a timestamp has got a dead-letter record without a copy.
 func startWithLetter(t *testing.T, at time.Time) *jobs {
 	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
 	alter(t, j.nodes, "", set(config.DeadLetterAutoCreate, "true"))
@@ -29,7 +29,7 @@ func startWithLetter(t *testing.T, at time.Time) *jobs {
 	return j
 }
 
-// requeue queues the group's letters again, and returns the number of their jobs.
+// requeue queues the group's dead-letter records again, and returns the number of their jobs.
 func (j *jobs) requeue() (int64, error) {
 	c := client(j.t, j.nodes) // Like that of a new command, it remembers no earlier refusal.
 	operator := &uiclient.Cluster{Client: c, Admin: kadm.NewClient(c), Timeout: bound, Note: func(string) {}}

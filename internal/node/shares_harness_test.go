@@ -44,7 +44,8 @@ func startJobs(t *testing.T, nodes []*testNode, partitions int32) *jobs {
 }
 
 func (j *jobs) configure(name, value string) {
-	change := controller.ConfigChange{Resource: controller.Resource{Type: controller.ResourceGroup, Name: "g"}, Ops: []config.Op{{Kind: config.OpSet, Name: name, Value: &value}}}
+	change := controller.ConfigChange{Resource: controller.Resource{Type: controller.ResourceGroup, Name: "g"},
+		Ops: []config.Op{{Kind: config.OpSet, Name: name, Value: &value}}}
 	eventually(j.t, func() error {
 		err := j.nodes[0].core.Load().controller.AlterConfigs(testContext(j.t), []controller.ConfigChange{change}, false)[0].Err
 		for _, n := range j.nodes {
@@ -105,7 +106,8 @@ func (j *jobs) subscribe() {
 // progress returns "start+lag" of each partition.
 func (j *jobs) progress() any {
 	var all []string
-	for _, t := range answerOf(j, &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "g"}}}).Groups[0].Topics {
+	for _, t := range answerOf(j,
+		&kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "g"}}}).Groups[0].Topics {
 		for _, p := range t.Partitions {
 			all = append(all, fmt.Sprint(p.StartOffset, "+", p.Lag))
 		}
@@ -148,7 +150,8 @@ func (w *worker) read(into kmsg.Response) {
 
 func (w *worker) beginFetch(most int32) {
 	w.write(&kmsg.ShareFetchRequest{GroupID: new("g"), MemberID: &w.id, ShareSessionEpoch: w.epoch, MaxBytes: 1 << 20, MaxRecords: most, MaxWaitMillis: w.wait,
-		MinBytes: w.least, ShareAcquireMode: 1, Topics: []kmsg.ShareFetchRequestTopic{{TopicID: w.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}}})
+		MinBytes: w.least, ShareAcquireMode: 1,
+		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: w.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}}})
 	w.epoch++
 }
 
@@ -177,7 +180,8 @@ func (w *worker) fetch(most int32) any {
 func (w *worker) ack(first, last int64, types ...int8) int16 {
 	batches := []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{{FirstOffset: first, LastOffset: last, AcknowledgeTypes: types}}
 	w.write(&kmsg.ShareAcknowledgeRequest{GroupID: new("g"), MemberID: &w.id, ShareSessionEpoch: w.epoch, IsRenewAck: slices.Contains(types, share.Renew),
-		Topics: []kmsg.ShareAcknowledgeRequestTopic{{TopicID: w.topic, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{AcknowledgementBatches: batches}}}}})
+		Topics: []kmsg.ShareAcknowledgeRequestTopic{{TopicID: w.topic,
+			Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{AcknowledgementBatches: batches}}}}})
 	w.epoch++
 	var resp kmsg.ShareAcknowledgeResponse
 	if w.read(&resp); resp.ErrorCode != 0 {

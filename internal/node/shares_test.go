@@ -387,7 +387,9 @@ func TestShareRequestsNeedPermissions(t *testing.T) {
 			j.want("changing permissions", cmp.Or(err, late), nil)
 		}
 		allow := func(kind auth.ResourceType, name string) {
-			decided(ctl.CreateACLs(ctx, []auth.ACL{{Resource: auth.Resource{Type: kind, Name: name, Pattern: auth.Literal}, Principal: auth.Anonymous, Host: "*", Operation: auth.Read, Permission: auth.Allow}})[0].Err)
+			decided(ctl.CreateACLs(ctx,
+				[]auth.ACL{{Resource: auth.Resource{Type: kind, Name: name, Pattern: auth.Literal}, Principal: auth.Anonymous,
+					Host: "*", Operation: auth.Read, Permission: auth.Allow}})[0].Err)
 		}
 		codes := func() []any {
 			var joined kmsg.ShareGroupHeartbeatResponse

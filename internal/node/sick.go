@@ -13,7 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// openHealth opens the monitor that finds sick nodes, and the calls that do not wait for them.
+// openHealth creates the monitor that detects degraded nodes, and the forwarder that abandons requests to them.
 func (c *Core) openHealth() {
 	c.health = health.New(health.Config{
 		Node: c.cfg.ID(), Clock: c.env.Clock, Logger: c.log, Peers: c.env.Peers, Live: c.view.Live,
@@ -37,7 +37,7 @@ func (c *Core) openHealth() {
 
 func (c *Core) sick(node int32) bool { return c.Health().IsSick(node) }
 
-// Health returns the node's verdict on which nodes are sick.
+// Health returns this node's view of which nodes are degraded.
 func (c *Core) Health() *health.Status { return c.health.Status() }
 
 func (c *Core) sickThreshold() time.Duration {
@@ -48,7 +48,8 @@ func (c *Core) sickThreshold() time.Duration {
 	return config.Milliseconds(l.BrokerNumber(config.SickNodeDelay))
 }
 
-// usage returns the node's work. Where the system does not count the disk's, the log's stands for it.
+// usage returns the node's resource usage. If the OS does not count disk I/O, the bytes written to the
+// write-ahead log are used instead.
 func (c *Core) usage() (u health.Usage) {
 	if c.env.Usage != nil {
 		u = c.env.Usage()
@@ -64,7 +65,7 @@ func (n *Node) usage() health.Usage {
 	return u
 }
 
-// registerHealth registers this node's figures, and its verdict on all nodes.
+// registerHealth registers the metrics for this node's latencies and for degraded nodes.
 func (c *Core) registerHealth(reg prometheus.Registerer) {
 	delays := &labelled{collect: func(emit func([]string, ...float64)) {
 		for stage, delay := range c.Health().Delays {
@@ -72,7 +73,7 @@ func (c *Core) registerHealth(reg prometheus.Registerer) {
 		}
 	}}
 	delays.add(prometheus.GaugeValue, "node_delay_seconds",
-		"How long entries have waited for this node's processor, disk or network in four of the last six seconds.", "cause")
+		"CPU, disk or network latency that this node reached in four of the last six seconds.", "cause")
 	sick := &labelled{collect: func(emit func([]string, ...float64)) {
 		for _, f := range c.Health().Sick {
 			peer := ""
@@ -84,11 +85,13 @@ func (c *Core) registerHealth(reg prometheus.Registerer) {
 	}}
 	labels := []string{"sick_node", "cause", "peer"}
 	sick.add(prometheus.GaugeValue, "node_sick",
-		"1 for each node that counts as sick. The cause is processor, disk, network or link, and peer is the other end of a broken link.", labels...)
-	sick.add(prometheus.GaugeValue, "node_sick_delay_seconds", "The delay for which a node counts as sick.", labels...)
-	sick.add(prometheus.GaugeValue, "node_sick_others_delay_seconds", "The same delay on the slowest node of a majority without the sick one.", labels...)
+		"1 for each degraded node (gray failure). The cause is processor, disk, network or link, and peer is the other "+
+			"end of a broken link.", labels...)
+	sick.add(prometheus.GaugeValue, "node_sick_delay_seconds", "Latency for which a node is marked as degraded.", labels...)
+	sick.add(prometheus.GaugeValue, "node_sick_others_delay_seconds",
+		"Baseline for that latency: the highest within a majority that excludes the degraded node.", labels...)
 	reg.MustRegister(delays, sick)
-	metrics{reg: reg}.gauge("node_cut_off", "1 while the nodes that this one does not reach are a majority of the cluster.", func() float64 {
+	metrics{reg: reg}.gauge("node_cut_off", "1 while a majority of the cluster is unreachable from this node, as in a network partition.", func() float64 {
 		return truth(c.Health().CutOff)
 	})
 }

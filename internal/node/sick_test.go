@@ -55,7 +55,7 @@ func TestANodeWithASlowDiskIsNamedAndLeadsOnlyWhatOthersCannot(t *testing.T) {
 
 	slow.Store(true)
 	defer slow.Store(false)
-	awaitFault(t, nodes, "node 1 is sick: its disk is slow")
+	awaitFault(t, nodes, "node 1 is degraded: its disk is slow")
 	awaitLeaders(t, nodes, "orders", 2, 3)
 	awaitLeaders(t, nodes, "single", 1, 2, 3)
 

@@ -83,7 +83,7 @@ func TestAnIdentityThatIsFoundIsMadeDurable(t *testing.T) {
 	}
 }
 
-// While a member is down, a stopping node names the successors itself. One of them is unfit.
+// While a member is down, a stopping node names the successors itself. One of them is ineligible.
 func TestHandOverTriesEachSuccessor(t *testing.T) {
 	long.TestOrRace(t)
 	t.Parallel()

@@ -8,8 +8,7 @@ import (
 	"sync/atomic"
 )
 
-// status is how far a node has come. It starts, serves clients once it is ready, and may fail at
-// any time.
+// status is a node's lifecycle state. A node starts, serves clients once it is ready, and may fail at any time.
 type status struct {
 	stage    atomic.Pointer[string] // the current wait of a starting node
 	ready    chan struct{}          // closed once the node serves clients
@@ -38,7 +37,7 @@ func (n *Node) readiness() error {
 	}
 }
 
-// Waiting describes the current wait of a node that is not ready, and its obstacles.
+// Waiting describes what a starting node is waiting for, and what blocks it.
 func (n *Node) Waiting() string {
 	what, obstacles := *n.stage.Load(), ""
 	if n.formation.Identity().Member() {

@@ -5,20 +5,20 @@ import (
 )
 
 const (
-	// openPortCheck is the time between two looks at whether a node admits strangers.
+	// openPortCheck is how often the node checks whether its peer port is unauthenticated.
 	openPortCheck = time.Second
-	// openPortReminder is the time between two lines about it.
+	// openPortReminder is how often the error about that is logged again.
 	openPortReminder = 24 * time.Hour
 )
 
-// admitsStrangers reports whether ACLs are enforced although any program that reaches this node's
-// port for other nodes can join the cluster, and so bypass them. New clusters refuse to enforce
-// ACLs in this state, and clusters of earlier releases go on.
+// peerPortOpen reports whether ACLs are enforced although any program that reaches this node's peer port can
+// join the cluster, and so bypass them. New clusters refuse to enforce ACLs in this state, and clusters of
+// earlier releases keep running.
 func (n *Node) admitsStrangers(c *Core) bool {
 	return n.cfg.AdmitsStrangers() && c.broker.Guard().HidesTopics()
 }
 
-// watchStrangers logs an error every day while the node admits strangers.
+// watchPeerPort logs an error once a day while peerPortOpen is true.
 func (n *Node) watchStrangers(c *Core) {
 	var told time.Time
 	for ; n.ctx.Err() == nil; pause(n.ctx, openPortCheck) {
@@ -26,8 +26,8 @@ func (n *Node) watchStrangers(c *Core) {
 			told = time.Time{}
 		} else if time.Since(told) > openPortReminder {
 			told = time.Now()
-			n.log.Error("ACLs protect nothing: any program that reaches the port for other nodes can join the cluster without a certificate, and read everything. "+
-				"Start every node with --certs-dir, and without --peer-tls=optional", "raft-addr", n.cfg.RaftAddr)
+			n.log.Error("ACLs protect nothing: any program that reaches the peer port can join the cluster without a "+
+				"certificate, and read everything. Start every node with --certs-dir, and without --peer-tls=optional", "raft-addr", n.cfg.RaftAddr)
 		}
 	}
 }

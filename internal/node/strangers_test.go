@@ -15,7 +15,8 @@ import (
 // setForAll sets a config of all brokers, and returns the error with its message.
 func (n *testNode) setForAll(name, value string) error {
 	n.t.Helper()
-	rs, err := kadm.NewClient(client(n.t, []*testNode{n})).AlterBrokerConfigs(testContext(n.t), []kadm.AlterConfig{{Op: kadm.SetConfig, Name: name, Value: &value}})
+	rs, err := kadm.NewClient(client(n.t, []*testNode{n})).AlterBrokerConfigs(testContext(n.t),
+		[]kadm.AlterConfig{{Op: kadm.SetConfig, Name: name, Value: &value}})
 	for _, r := range rs {
 		if r.Err != nil {
 			err = errors.Join(err, fmt.Errorf("%w: %s", r.Err, r.ErrMessage))

@@ -26,7 +26,7 @@ func (c *Core) openTransactions() (err error) {
 	return err
 }
 
-// joinTransaction asks the coordinator of a transaction for a partition of this node.
+// joinTransaction asks the transaction coordinator to add a partition of this node to a transaction.
 func (c *Core) joinTransaction(req partition.JoinRequest, done func(number int64, err error)) {
 	c.broker.JoinTransaction(req, done)
 }
@@ -69,9 +69,11 @@ func (c *Core) endHanging() {
 				ended, err := c.broker.EndHanging(c.ctx, p.Group(), x)
 				switch {
 				case err != nil:
-					c.log.Warn("a transaction has been open for very long, and not all coordinators can be asked about it", "topic", p.Topic(), "partition", p.Index(), "producer", x.ID, "start", x.TransactionStart, "error", err)
+					c.log.Warn("can't check a long-running transaction, because not all coordinators are reachable",
+						"topic", p.Topic(), "partition", p.Index(), "producer", x.ID, "start", x.TransactionStart, "error", err)
 				case ended:
-					c.log.Warn("aborted a transaction that no coordinator knows", "topic", p.Topic(), "partition", p.Index(), "producer", x.ID, "start", x.TransactionStart)
+					c.log.Warn("aborted a transaction that no coordinator knows", "topic", p.Topic(), "partition", p.Index(),
+						"producer", x.ID, "start", x.TransactionStart)
 				}
 			}
 		}

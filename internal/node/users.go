@@ -59,7 +59,7 @@ func (n *Node) createFirstUsers(c *Core) error {
 				n.log.Error("the first users can't be created", "file", n.cfg.BootstrapUserFile, "error", err)
 				return
 			case attempt == 1:
-				n.log.Warn("the first users could not be created yet, and the node tries again", "error", err)
+				n.log.Warn("could not create the bootstrap users; retrying", "error", err)
 			}
 			pause(n.ctx, firstUsersPause)
 		}

@@ -36,7 +36,8 @@ func closedCluster(t *testing.T, size int) (nodes []*testNode, login func(passwo
 
 // setPassword sets the password of the administrator for one mechanism, as Kafka's tools do.
 func setPassword(t *testing.T, c *kgo.Client, password string) error {
-	rs, err := kadm.NewClient(c).AlterUserSCRAMs(testContext(t), nil, []kadm.UpsertSCRAM{{User: "admin", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: password}})
+	rs, err := kadm.NewClient(c).AlterUserSCRAMs(testContext(t), nil,
+		[]kadm.UpsertSCRAM{{User: "admin", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: password}})
 	if err != nil {
 		return err
 	}

@@ -94,7 +94,8 @@ func (m *Manager) rules(cfg *TopicConfig) record.Rules {
 	return r
 }
 
-// Faults returns the first records of a sound batch that a topic's configuration would refuse now.
+// Faults returns the first records of a well-formed batch that a topic's configuration would refuse
+// now.
 func (m *Manager) Faults(batch []byte, cfg *TopicConfig) []RecordError {
 	rules := m.rules(cfg)
 	found, _ := record.Inspect(batch, record.MaxInflated, &rules)

@@ -83,7 +83,8 @@ func TestTimesAreTheRecordsOwn(t *testing.T) {
 		c.leader.p.Produce(s.Batch(batchSpec{records: 2, ts: now + 3_600_000}.content()), late.done) // the second is a millisecond too late
 		c.flow()
 		var re *RecordErrors
-		if early.res.Err != nil || !errors.Is(late.res.Err, ErrInvalidTimestamp) || !errors.As(late.res.Err, &re) || len(re.Records) != 1 || re.Records[0].Index != 1 {
+		if early.res.Err != nil || !errors.Is(late.res.Err, ErrInvalidTimestamp) ||
+			!errors.As(late.res.Err, &re) || len(re.Records) != 1 || re.Records[0].Index != 1 {
 			t.Errorf("%s: %v, %v", s.Name, early.res.Err, late.res.Err)
 		}
 	}
@@ -100,7 +101,8 @@ func TestKeysAreAskedForInEveryCodec(t *testing.T) {
 		c.leader.p.Produce(s.Batch(content), unkeyed.done)
 		c.flow()
 		var re *RecordErrors
-		if keyed.res.Err != nil || !errors.Is(unkeyed.res.Err, ErrInvalidRecord) || !errors.As(unkeyed.res.Err, &re) || len(re.Records) != 1 || re.Records[0].Index != 70 {
+		if keyed.res.Err != nil || !errors.Is(unkeyed.res.Err, ErrInvalidRecord) ||
+			!errors.As(unkeyed.res.Err, &re) || len(re.Records) != 1 || re.Records[0].Index != 70 {
 			t.Errorf("%s: %v, %v", s.Name, keyed.res.Err, unkeyed.res.Err)
 		}
 	}

@@ -14,9 +14,9 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
-// writebackBytes is how much a partition appends before the kernel is asked to begin writing it
-// out. Partitions with the same load reach it together, and the log's next sync waits for all that
-// they hand over then.
+// writebackBytes is how much a partition appends before it asks the kernel to start writeback.
+// Partitions with the same load reach it together, and the next fsync of the write-ahead log waits
+// for all of that data.
 const writebackBytes = 512 << 10
 
 // Apply implements multiraft.StateMachine: it carries out the leader's decisions. If it can't, the
@@ -114,7 +114,7 @@ func (p *Partition) appendBatches(e *raftpb.Entry) (bytes int, err error) {
 	for rest := data; len(rest) > 0; {
 		h, err := check(rest)
 		if err != nil {
-			return 0, &store.UnusableError{Dir: p.store.Dir(), Offset: next, Reason: "a committed entry does not hold sound batches: " + err.Error()}
+			return 0, &store.UnusableError{Dir: p.store.Dir(), Offset: next, Reason: "a committed entry holds an invalid batch: " + err.Error()}
 		}
 		if h.BaseOffset != next {
 			return 0, &store.UnusableError{Dir: p.store.Dir(), Offset: next, Reason: fmt.Sprintf("a committed batch has base offset %d", h.BaseOffset)}
@@ -164,7 +164,7 @@ func (p *Partition) append(g *store.Generation, data []byte, add func([]byte) er
 		return err
 	}
 	if p.freeReserve() { // otherwise another partition may just have freed it
-		p.logger.Error("the disk is full: a committed batch goes into the reserve")
+		p.logger.Error("the disk is full: writing a committed batch to the reserved space")
 	}
 	skip, err := store.SkipTo(data, g.State().End, g.State().Holes)
 	if err != nil || skip == len(data) {
@@ -259,13 +259,13 @@ func (p *Partition) moveLogStart() error {
 	if err == nil && start > p.logStart.Load() {
 		p.logStart.Store(start)
 	}
-	if p.health.Unfit() { // the damage may lie below the new start
+	if p.health.Unfit() { // the corruption may lie below the new start
 		p.m.enqueue(p, taskRepair)
 	}
 	return err
 }
 
-// unstageUpTo gives up a staged generation for a snapshot at or below index. Entries have been
+// unstageUpTo discards a staged generation for a snapshot at or below index. Entries have been
 // applied that far, so raft will not install it.
 func (p *Partition) unstageUpTo(index uint64) {
 	if staged, _, ok := p.store.Staged(); ok && index >= staged {

@@ -90,7 +90,8 @@ func BenchmarkProducers(b *testing.B) {
 		observe := func(id int64) {
 			index++
 			// Ids come from blocks of 1,000 that three nodes have taken; a batch comes every 6 ms.
-			h := record.Header{ProducerID: id/3%1000 + 1000*(id%3) + id/3000*3000, BaseOffset: int64(index) * 2, LastOffsetDelta: 1, MaxTimestamp: 1_700_000_000_000 + int64(index)*6}
+			h := record.Header{ProducerID: id/3%1000 + 1000*(id%3) + id/3000*3000, BaseOffset: int64(index) * 2,
+				LastOffsetDelta: 1, MaxTimestamp: 1_700_000_000_000 + int64(index)*6}
 			if q := st.producers.Get(h.ProducerID); q != nil {
 				h.BaseSequence = q.LastSequence() + 1
 			}

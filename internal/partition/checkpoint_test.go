@@ -50,7 +50,8 @@ func TestStatesOfEarlierVersionsLoad(t *testing.T) {
 		if version == 1 {
 			want.origin, want.sum = want.end, 0
 		}
-		if got.replica != want.replica || got.index != want.index || got.term != want.term || got.end != want.end || got.origin != want.origin || got.sum != want.sum {
+		if got.replica != want.replica || got.index != want.index || got.term != want.term || got.end != want.end ||
+			got.origin != want.origin || got.sum != want.sum {
 			t.Errorf("version %d: %+v, want %+v", version, got, want)
 		}
 		if got.producers.Len() != 3 {

@@ -11,10 +11,9 @@ import (
 )
 
 // Each replica compacts its log on its own (docs/internals/raft.md, rule 2). Compaction changes
-// files only: not the raft log, the applied state, the high watermark or the sums that replicas
-// compare. It is limited to the records below the last stable offset.
-// A replica that catches up from here is told which offsets may be missing
-// (catchup.Chunk).
+// files only: not the raft log, the applied state, the high watermark or the checksums that
+// replicas compare. It is limited to the records below the last stable offset. A replica that
+// catches up from here is told which offsets may be missing (catchup.Chunk).
 
 // CleanState describes the pending compaction work in a partition.
 type CleanState struct {
@@ -24,9 +23,9 @@ type CleanState struct {
 	Due, Urgent bool
 }
 
-// askCleaned asks how far the other replicas have compacted, if tombstones or markers wait for
-// that. It also asks after each pass that has kept some: DeleteAt is the time of the youngest one,
-// and never comes in a log that keeps getting new ones.
+// askCleaned asks how far the other replicas have compacted, if the removal of tombstones or
+// markers waits for that. It also asks after each pass that has kept some, because DeleteAt is the
+// expiry of the newest one, and is never reached in a log that keeps getting new ones.
 func (u *upkeep) askCleaned(now time.Time) {
 	waits := false
 	_ = u.p.store.With(func(l *segment.Log) error {
@@ -40,17 +39,18 @@ func (u *upkeep) askCleaned(now time.Time) {
 	}
 }
 
-// PauseCompaction lets no pass begin on this replica until resume is called, once. A pass that is
-// under way goes on. One pass never removes both a record and its tombstone or marker, and the
-// other replicas do not learn of that pass during the pause. So a reader that began during the
-// pause finds these, also after a repair, however short delete.retention.ms is.
+// PauseCompaction prevents new compaction passes on this replica until resume is called, which must
+// happen once. A running pass continues. One pass never removes both a record and its tombstone or
+// marker, and the other replicas do not learn of that pass during the pause. So a reader that
+// started during the pause finds the tombstones and markers, even after a repair, however short
+// delete.retention.ms is.
 func (p *Partition) PauseCompaction() (resume func()) {
 	p.upkeep.compactionPauses.Add(1)
 	return func() { p.upkeep.compactionPauses.Add(-1) }
 }
 
 // CleanState returns the pending compaction work. ok is false if the topic is not compacted, or if
-// the partition can't be compacted at the moment: damage is repaired first, or compaction is
+// the partition can't be compacted at the moment: corruption is repaired first, or compaction is
 // paused.
 func (p *Partition) CleanState(now time.Time) (st CleanState, ok bool) {
 	cfg := p.m.topicConfig(p.topic).Compaction

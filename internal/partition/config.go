@@ -19,7 +19,8 @@ type Limits struct {
 	// ProducerBytes bounds the memory for the state of idempotent producers, of all partitions
 	// together. Beyond it Produce answers ErrTooManyProducers to new producers. Default 128 MiB.
 	ProducerBytes int64
-	// AgendaBytes and AgendaJobs are those of share.Budget. Defaults 256 MiB and share.AgendaJobs.
+	// AgendaBytes and AgendaJobs limit the delivery schedules of share groups (share.Budget).
+	// Defaults 256 MiB and share.ScheduleJobs.
 	AgendaBytes, AgendaJobs int64
 	// ActiveProducers is how many idempotent producers a partition keeps in a map, for quick
 	// access. The others are in an archive. As long as the map holds more than QuietProducers,
@@ -36,8 +37,8 @@ type Limits struct {
 	// RetentionInterval is the least time between two searches of a leader for records that
 	// retention removes. They are part of the maintenance. Default 0: every time.
 	RetentionInterval time.Duration
-	// ProofInterval is how often a leader sends its followers the sums of the batches that it has
-	// applied, if there are new ones. Default 10 s.
+	// ProofInterval is how often a leader sends its followers the checksums of the batches that it
+	// has applied, if there are new ones. Default 10 s.
 	ProofInterval time.Duration
 	// DeltaBytesPerSecond bounds the rate at which this node sends to followers that catch up.
 	// Default 64 MiB/s.
@@ -57,7 +58,8 @@ type Limits struct {
 	// ExtentSegment is the smallest segment.bytes at which a busy partition's records are written
 	// only once (extent.go). Default 16 MiB: every file costs something.
 	ExtentSegment int64
-	// Seals has the sizes of blocks and pages in new replicas. Default seal.Standard.
+	// Seals has the block and page sizes of the segment indexes of new replicas. Default
+	// seal.Standard.
 	Seals seal.Geometry
 	// FinishTime is how long Close flushes partitions. Unflushed records stay in the write-ahead
 	// log. Default 3 s.

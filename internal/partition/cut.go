@@ -6,14 +6,14 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
-// Cut is a partition's state at the moment of a backup. Nothing changes it.
+// Cut is a partition's immutable state at the point in time of a backup.
 //
-// Only the leader keeps it, in memory and within its term. Meanwhile the log start stands still,
-// and neither compaction nor the list of objects passes Stable, so the records stay as they were.
-// A cut counts only once a quorum has confirmed Term after the moment, because the replica may have
-// been deposed before.
+// Only the leader keeps it, in memory and within its term. Meanwhile the log start offset does not
+// advance, and neither compaction nor the object list passes Stable, so the records stay unchanged.
+// A cut is valid only once a quorum has confirmed Term after that point, because the replica may
+// have been deposed before.
 type Cut struct {
-	Hold int64  // identifies the hold in which it was made
+	Hold int64  // identifies the write pause (multiraft.Service.Hold) in which it was made
 	Term uint64 // of the leader that made it
 	// Start, Stable and End are the log start, the last stable offset and the high watermark.
 	Start, Stable, End int64
@@ -98,8 +98,8 @@ func (t *Tier) EndCut(hold int64) {
 	}
 }
 
-// Settled returns the offset below which records may be compacted and listed. That is the last
-// stable offset, or that of the cut.
+// Settled returns the offset below which records may be compacted, and added to the object list.
+// That is the last stable offset, or the cut's if there is a cut.
 func (t *Tier) Settled() int64 {
 	t.p.mu.Lock()
 	defer t.p.mu.Unlock()
@@ -109,15 +109,16 @@ func (t *Tier) Settled() int64 {
 	return t.p.stable.Load()
 }
 
-// needsRoom reports whether the partition keeps a cut although the disk is getting full. Its log
-// start then moves all the same, which costs the backup its round.
+// needsDiskSpace reports whether the partition keeps a cut although the disk is getting full. Its
+// log start offset then advances anyway, which fails the backup's current round.
 func (t *Tier) needsRoom() bool {
 	hold, _ := t.Cut()
 	bucket := t.p.m.cfg.Bucket
 	return hold != 0 && bucket != nil && bucket.Tight()
 }
 
-// delayTrim keeps a proposal to move the log start to an offset until the cut ends. Partition.mu is held.
+// delayTrim postpones a proposal to advance the log start offset until the cut ends. Partition.mu
+// is held.
 func (t *Tier) delayTrim(c *commandProposal, start int64) error {
 	if len(t.cut.trims) >= maxWaitingTrims {
 		return fmt.Errorf("%w: deletions of records wait for a backup", multiraft.ErrOverloaded)

@@ -1,6 +1,6 @@
-// Package partition makes a topic partition out of a Raft group. It validates produced batches,
-// gives each record an offset, removes duplicates, appends committed batches to segments in Kafka's
-// format, and serves them to consumers.
+// Package partition implements a topic partition as the state machine of a Raft group. It validates
+// produced batches, assigns offsets, deduplicates retries, appends committed batches to segments in
+// Kafka's format, and serves them to consumers.
 //
 // # Terms
 //
@@ -28,14 +28,14 @@
 //     first. Then they give the write-ahead log a checkpoint, so that its files can be recycled
 //     (flush.go).
 //
-// Old records may be in the bucket only: see Tier. A link writes another cluster's: see Mirror.
+// Old records may be in object storage only: see Tier. A link writes another cluster's: see Mirror.
 //
 // # Packages below this one
 //
 //   - producers: the sequences and transactions of idempotent producers
 //   - store: the partition's files, and which generation of them is in use
 //   - catchup: sends records to replicas that lack them, and fetches them
-//   - integrity: finds damaged records, repairs them, and compares replicas
+//   - integrity: finds corrupt records, repairs them, and compares replicas
 //
 // They do not import this package. Those that need a partition declare an interface with the
 // methods that they use (parts.go).

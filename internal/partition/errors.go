@@ -38,7 +38,8 @@ var (
 	// ErrTooManyProducers: the state of other idempotent producers takes all the memory that the
 	// node allows for it. The batch is not in the log (NOT_ENOUGH_REPLICAS; the client tries
 	// again).
-	ErrTooManyProducers = errors.New("no memory is left for another idempotent producer on the partition's leader: producer.id.expiration.ms says when others are forgotten")
+	ErrTooManyProducers = errors.New("no memory is left for another idempotent producer on the partition's leader: " +
+		"idle producers expire after producer.id.expiration.ms")
 	// ErrStorage: the disk is nearly full, or has failed; the batch is not in the log
 	// (KAFKA_STORAGE_ERROR).
 	ErrStorage = store.ErrStorage
@@ -57,7 +58,7 @@ var (
 	ErrUnsupportedTimestamp = errors.New("unsupported special timestamp")
 	// ErrPolicy: DeleteRecords on a topic whose cleanup.policy is compact alone (POLICY_VIOLATION).
 	ErrPolicy = errors.New("records of a topic whose cleanup.policy is compact can't be deleted; set it to compact,delete first")
-	// ErrDamaged: some records, or all of the partition's files, are damaged on this node
+	// ErrDamaged: some records, or all of the partition's files, are corrupt on this node
 	// (KAFKA_STORAGE_ERROR).
 	ErrDamaged = store.ErrDamaged
 	// ErrUnknownPartition: this node has no replica of the partition, or has it no longer.

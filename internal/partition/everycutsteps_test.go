@@ -21,7 +21,8 @@ func randomSolo(t *testing.T, seed uint64) (*solo, *rand.Rand) {
 		limits.DirBytes = 1
 	}
 	if seed%4 > 1 {
-		limits = wal.Limits{BlockBytes: 500 + rng.Int64N(4000), DirBytes: 150 + rng.IntN(700), ExtentHistory: 1 + rng.Int64N(5000), History: 1 + rng.Uint64N(40), CacheTicket: 1 + rng.Int64N(1000)}
+		limits = wal.Limits{BlockBytes: 500 + rng.Int64N(4000), DirBytes: 150 + rng.IntN(700),
+			ExtentHistory: 1 + rng.Int64N(5000), History: 1 + rng.Uint64N(40), CacheTicket: 1 + rng.Int64N(1000)}
 	}
 	return newSolo(t, seed, 100, limits), rng
 }

@@ -36,7 +36,7 @@ type age struct {
 type aging struct {
 	p       *Partition
 	samples []ageSample   // oldest first
-	counted producerCount // as included in the manager's figures
+	counted producerCount // as included in the manager's statistics
 	// quietNext is the raft index that was applied at the last maintenance, and quietSince the one
 	// at the maintenance before it. A producer whose last batch is at or below quietSince has sent
 	// nothing for a MaintenanceInterval.
@@ -139,8 +139,8 @@ func (a *aging) sweep() (again task) {
 // memoryStep is the change of the producers' memory after which ProducerMemory is called.
 const memoryStep = 4 << 20
 
-// tellMemory calls ProducerMemory if the memory of producers and agendas has changed enough. mu is
-// held.
+// tellMemory calls ProducerMemory if the memory of producers and delivery schedules has changed
+// enough. mu is held.
 func (m *Manager) tellMemory() {
 	now := m.stats.producerBytes.Load() + m.stats.agendas.Used()
 	if d := now - m.toldMemory; m.cfg.ProducerMemory != nil && (d >= memoryStep || d <= -memoryStep) {
@@ -172,7 +172,7 @@ func (a *aging) noteQuiet() {
 	}
 }
 
-// count updates the node's figures. mu is held.
+// count updates the node's statistics. mu is held.
 func (a *aging) count() {
 	p := a.p
 	t := p.st.producers
@@ -202,5 +202,5 @@ type stats struct {
 	agendas share.Budget
 }
 
-// producerCount is the share of a partition's producers in the node's figures.
+// producerCount is the share of a partition's producers in the node's statistics.
 type producerCount struct{ n, bytes int64 }

@@ -62,9 +62,9 @@ type EpochEnd struct {
 // Fetch reads committed records. Errors: ErrFencedLeaderEpoch, ErrUnknownLeaderEpoch (checked
 // first), multiraft.ErrNotLeader, *OffsetOutOfRangeError, ErrOffsetNotAvailable (followers only),
 // ErrStorage, *integrity.DamageError (which matches ErrStorage). While records are on their way
-// from the bucket, the error has a *objformat.Coming, and the result's offsets are valid.
+// from object storage, the error has a *objformat.Pending, and the result's offsets are valid.
 //
-// A replica that was cut off may still believe that it leads, and refuse an offset that exists on
+// A network-partitioned replica may still believe that it leads, and refuse an offset that exists on
 // the new leader. So the caller must call Confirm before it reports such an *OffsetOutOfRangeError
 // to a client.
 func (p *Partition) Fetch(req FetchRequest) (res FetchResult, err error) {
@@ -185,7 +185,7 @@ func (p *Partition) readError(offset, hw int64, err error) error {
 }
 
 // mayRead checks the client's leader epoch, and then whether this replica answers at all. A
-// follower with damaged records does not, since the leader has the same records.
+// follower with corrupt records does not, since the leader has the same records.
 func (p *Partition) mayRead(epoch int32, follower bool) error {
 	if err := p.checkEpoch(epoch); err != nil {
 		return err

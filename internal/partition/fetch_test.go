@@ -265,7 +265,8 @@ func TestPastEpochsOfAnEmptyPartitionEndAtItsEnd(t *testing.T) {
 	if first == p.LeaderEpoch() {
 		t.Fatal("the same epoch")
 	}
-	for asked, want := range map[int32][2]int64{first: {int64(first), 0}, p.LeaderEpoch(): {int64(p.LeaderEpoch()), 0}, -1: {-1, -1}, p.LeaderEpoch() + 1: {-1, -1}} {
+	for asked, want := range map[int32][2]int64{first: {int64(first), 0}, p.LeaderEpoch(): {int64(p.LeaderEpoch()), 0},
+		-1: {-1, -1}, p.LeaderEpoch() + 1: {-1, -1}} {
 		if e, end, err := p.EpochEnd(t.Context(), -1, asked); err != nil || int64(e) != want[0] || end != want[1] {
 			t.Errorf("epoch %d: (%d, %d), %v; want %v", asked, e, end, err, want)
 		}

@@ -11,10 +11,10 @@ import (
 // A partition does not know a producer in two cases:
 //
 //   - The producer is new here, and its first batch has sequence 0. That batch may have been
-//     refused for a passing reason, while those behind it were under way. If one of them were
+//     refused for a transient reason, while those behind it were under way. If one of them were
 //     written, the first could never be: its sequence would be too old (KAFKA-14359, KAFKA-15591).
 //   - The partition has forgotten the producer, or is a new one of the same name. The producer goes
-//     on with any sequence, and some clients stop for good if they are told that it is out of
+//     on with any sequence, and some clients stop permanently if they are told that it is out of
 //     order.
 //
 // The batch alone does not tell which it is, but a second attempt does. Clients send a refused
@@ -26,7 +26,8 @@ import (
 // has come, there is none before it.
 //
 // Kafka accepts any first sequence, and from 4.5 on only 0 while a partition has never had a record
-// (KAFKA-15591). A producer that goes on in a topic that was created again may fail for good then.
+// (KAFKA-15591). A producer that goes on in a topic that was created again may fail permanently
+// then.
 
 const (
 	// earlyAge is how long a refused batch keeps batches with higher sequences from being accepted
@@ -47,8 +48,8 @@ type earlyBatch struct {
 // earlyBatches has the early batches by producer.
 type earlyBatches map[int64]earlyBatch
 
-// room reports whether one more producer can be remembered. At the limit, it checks one of the
-// entries, and deletes it if it is older than earlyAge.
+// hasCapacity reports whether one more producer can be remembered. At the limit, it checks one of
+// the entries, and deletes it if it is older than earlyAge.
 func (e *earlyBatches) room(now time.Time) bool {
 	if *e == nil {
 		*e = earlyBatches{}

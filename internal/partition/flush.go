@@ -10,7 +10,7 @@ import (
 )
 
 // upkeep flushes a partition, gives its checkpoints to the write-ahead log, and removes files that
-// are not needed any more. It also keeps the figures that compaction needs about this work.
+// are not needed any more. It also keeps the statistics that compaction needs about this work.
 type upkeep struct {
 	p         *Partition
 	dirty     atomic.Bool  // something was applied since the last checkpoint
@@ -41,7 +41,7 @@ func (u *upkeep) changed() {
 	u.p.m.enqueue(u.p, taskRepair)
 }
 
-// saveDurably has the next checkpoint synced, and asks for one.
+// saveDurably requests a checkpoint with an fsync.
 func (u *upkeep) saveDurably() {
 	u.syncWanted.Store(true)
 	u.p.m.markDirty(u.p, 0)
@@ -173,7 +173,7 @@ func (u *upkeep) removeRetired() {
 		return
 	}
 	if err := p.store.RemoveRetired(); err != nil {
-		p.logger.Error("removing a replaced generation; it goes at the next start", "error", err)
+		p.logger.Error("failed to remove a replaced segment directory; retrying at the next start", "error", err)
 	}
 }
 
@@ -212,7 +212,7 @@ func (u *upkeep) maintain() {
 	p.aging.noteQuiet()
 	u.polls.age()
 	p.server.Tidy(now)
-	if p.leading.Load() != 0 && !p.health.Diverged() { // wrong records have wrong times
+	if p.leading.Load() != 0 && !p.health.Diverged() { // The timestamps of a diverged replica can't be trusted.
 		if due := u.retentionAt.Add(p.m.cfg.Limits.RetentionInterval); !now.Before(due) {
 			u.retentionAt = now
 			if start := u.retention(clock.Expiry(p.m.cfg.Clock), &cfg); start > p.logStart.Load() {
@@ -235,7 +235,7 @@ func (u *upkeep) retention(now time.Time, cfg *TopicConfig) (start int64) {
 	p := u.p
 	_ = p.store.With(func(l *segment.Log) error {
 		if l.State().Start > p.logStart.Load() {
-			return nil // The oldest records are in the bucket, where package tier looks after them.
+			return nil // The oldest records are in object storage, where package tier enforces retention.
 		}
 		start = p.shares.Retained(cfg.Retention(), func(r Retention) int64 {
 			under := cfg.Segment
@@ -262,7 +262,7 @@ func (u *upkeep) shorten() {
 	}
 	_ = p.store.With(func(l *segment.Log) error {
 		if err := segment.Shorten(l, &p.m.shortening); err != nil {
-			p.logger.Warn("deleted records keep their space for now", "error", err)
+			p.logger.Warn("failed to reclaim the disk space of deleted records", "error", err)
 		}
 		return nil
 	})

@@ -44,7 +44,8 @@ func TestFollowerBelowTheLogStartIsResynchronisedWhole(t *testing.T) {
 	f := c.nodes[1]
 	snap, r := c.stage(1, 0)
 	c.fetched(r)
-	if res, err := f.p.Fetch(FetchRequest{Offset: 0, MaxBytes: 1, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Follower: true}); err != nil || len(res.Records) == 0 {
+	if res, err := f.p.Fetch(FetchRequest{Offset: 0, MaxBytes: 1, CurrentLeaderEpoch: -1,
+		LastFetchedEpoch: -1, Follower: true}); err != nil || len(res.Records) == 0 {
 		t.Fatalf("the old state must serve until Install: %v", err)
 	}
 	if err := f.install(snap); err != nil {

@@ -25,7 +25,8 @@ func resealed(b []byte, sumAt int, covers func(b []byte) uint32) []byte {
 }
 
 func FuzzCommand(f *testing.F) {
-	for _, c := range []command{{kind: commandLogStart, arg: 0}, {kind: commandLogStart, arg: 1 << 40}, {kind: commandExpireProducers, arg: 7}, {kind: 99, arg: 1}, {kind: commandLogStart, arg: -1}} {
+	for _, c := range []command{{kind: commandLogStart, arg: 0}, {kind: commandLogStart, arg: 1 << 40},
+		{kind: commandExpireProducers, arg: 7}, {kind: 99, arg: 1}, {kind: commandLogStart, arg: -1}} {
 		f.Add(c.encode(3))
 	}
 	f.Add(bytes.Repeat([]byte{commandMark}, commandSize))

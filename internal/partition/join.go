@@ -93,8 +93,8 @@ func (j *joining) answered(first *produceProposal, number int64, err error) {
 	}
 	if _, ended := j.p.transactionOf(&first.hdr); !first.txn.Joins && first.lastEnded < ended {
 		// The producer adds the partition to a transaction only after the markers of the one
-		// before. So the batch belongs to an ended one, and checkTransaction refuses it for good.
-		// A second attempt would join the next transaction.
+		// before. So the batch belongs to an ended one, and checkTransaction refuses it
+		// permanently. A second attempt would join the next transaction.
 		number = min(number, ended)
 	}
 	if err != nil {

@@ -30,7 +30,7 @@ type Host interface {
 	// Checkpoint returns the last durable checkpoint of a replica's log. known is false if there
 	// has never been such a log. A log that was removed is an error.
 	Checkpoint(log uint64) (cp wal.Checkpoint, known bool, err error)
-	// Damaged reports whether a log is damaged, so that its replica is fenced from the start.
+	// Damaged reports whether a log is corrupt, so that its replica is fenced from the start.
 	Damaged(log uint64) bool
 	// Create begins a replica's log.
 	Create(log uint64, cp wal.Checkpoint) error
@@ -38,7 +38,7 @@ type Host interface {
 	Register(o Registration) (Replica, error)
 	// Unregister stops the replica. done is called once its state machine is closed.
 	Unregister(topic string, partition int32, done func()) error
-	// Remove deletes a replica's log for good. done is called once that is durable.
+	// Remove deletes a replica's log permanently. done is called once that is durable.
 	Remove(log uint64, done func(error))
 }
 
@@ -93,19 +93,21 @@ type ManagerConfig struct {
 	FreeReserve func() bool
 	// OnFatal is called when a disk has failed, so that the node must stop. It must not block.
 	OnFatal func(error)
-	// ProducerMemory is told how much memory the state of idempotent producers and the agendas of
-	// share groups take, when that has changed much. It may be nil, and must not block.
+	// ProducerMemory is told how much memory the state of idempotent producers and the delivery
+	// schedules of share groups take, when that has changed much. It may be nil, and must not
+	// block.
 	ProducerMemory func(bytes int64)
 	// Join asks the coordinator of a transactional id for the number of a producer's ongoing
 	// transaction, to which the partition must belong. done is called once, on any goroutine, also
 	// if there is no answer for a long time. Without Join, batches of transactions are refused.
 	Join func(req JoinRequest, done func(number int64, err error))
-	// DeadRecords is told when a partition that is led here has records that wait for the dead
-	// letters of a share group. It may be nil, and must not block.
+	// DeadRecords is called when a partition that is led here has records to be written to a share
+	// group's dead-letter topic. It may be nil, and must not block.
 	DeadRecords func(p *Partition, group string)
-	// ShareNeeds returns those of a group in a topic, by the present configs. It may be nil.
+	// ShareNeeds returns a share group's retention needs in a topic, from the current configs. It
+	// may be nil.
 	ShareNeeds func(group, topic string) ShareNeeds
-	// Bucket is nil for a node without one.
+	// Bucket is nil on a node without object storage.
 	Bucket *Bucket
 	// Throttle bounds the traffic to replicas that catch up, and the traffic that this node's own
 	// replicas receive. If it is nil, only Limits do.
@@ -252,17 +254,18 @@ func (m *Manager) start(p *Partition, part *metadata.Partition, firstTerm uint64
 	if err != nil {
 		return err
 	}
-	// A replica that founds the Raft group starts from a first state in which the founders vote.
-	// Any other new replica starts empty, and gets its state from the leader.
+	// A replica that bootstraps the Raft group starts from an initial state in which the initial
+	// replicas are the voters. Any other new replica starts empty, and gets its state from the
+	// leader.
 	if founders := part.Founding(); !known && slices.Contains(founders, p.self) {
 		cp = wal.Checkpoint{Index: 1, Term: firstTerm}
-		if part.Recovery.Pending() && len(founders) == 1 { // it follows lost replicas, and their terms
+		if part.Recovery.Pending() && len(founders) == 1 { // it replaces lost replicas, so its term must exceed theirs
 			cp.Term = max(part.Recovery.Term, firstTerm-1) + metadata.RecoveryGap
 			cp.State = p.tier.emptyState(cp)
 		}
 		cp.ConfState.Voters = founders
 	}
-	// A replica whose log is damaged is fenced from the start, and needs no files. Opening them
+	// A replica whose log is corrupt is fenced from the start, and needs no files. Opening them
 	// would cut off records that the log can't apply again. They may be the last copy, which an
 	// operator can save with `log dump`.
 	if !m.cfg.Host.Damaged(p.logID) {
@@ -316,7 +319,7 @@ func (m *Manager) drop(p *Partition) {
 	}
 }
 
-// Delete removes this node's replica of a partition for good. It stops serving at once. Then its
+// Delete removes this node's replica of a partition permanently. It stops serving at once. Then its
 // log is removed, and its files in the background. If the Raft group is not open here, Delete does
 // nothing: see DeleteLogs.
 func (m *Manager) Delete(raftGroup uint64) error {
@@ -472,19 +475,19 @@ func (m *Manager) Partitions() []*Partition {
 	return append([]*Partition(nil), m.order...)
 }
 
-// Health counts damage to the records of all partitions.
+// Health counts corruption of the records of all partitions.
 type Health struct {
-	Damaged  int   // partitions with damage now
+	Damaged  int   // partitions with corruption now
 	Diverged int   // of these, partitions whose records differ from the other replicas'
-	Ranges   int   // segments with damage now
-	Found    int64 // segments found damaged since start
+	Ranges   int   // segments with corruption now
+	Found    int64 // segments found corrupt since start
 	Repaired int64 // segments written again
 	Fetched  int64 // bytes that other replicas sent for that
-	Compared int64 // comparisons with other replicas: of the applied sums, or of a range on disk
+	Compared int64 // comparisons with other replicas: of the applied checksums, or of a range on disk
 	Unequal  int64 // of these, comparisons that found a difference
 }
 
-// Health returns the figures of this moment.
+// Health returns the current statistics.
 func (m *Manager) Health() Health {
 	s := &m.integrity
 	h := Health{Found: s.Found.Load(), Repaired: s.Repaired.Load(), Fetched: s.Fetched.Load(), Compared: s.Compared.Load(), Unequal: s.Unequal.Load()}
@@ -526,7 +529,7 @@ type Producers struct {
 	Refused   int64 // batches of new producers for which there was no memory, since start
 }
 
-// Producers returns the figures of this moment.
+// Producers returns the current statistics.
 func (m *Manager) Producers() Producers {
 	s := &m.stats
 	return Producers{s.producers.Load(), s.producerBytes.Load(), m.cfg.Limits.ProducerBytes, s.forgotten.Load(), s.refused.Load()}
@@ -541,7 +544,8 @@ func (m *Manager) refusedProducer(p *Partition) {
 		return
 	}
 	f := m.Producers()
-	p.logger.Warn("refusing new idempotent producers: the memory for the state of producers is used up; lower producer.id.expiration.ms, or give the node more memory",
+	p.logger.Warn("refusing new idempotent producers: the memory for the state of producers is used up; "+
+		"lower producer.id.expiration.ms, or give the node more memory",
 		"known", f.Known, "bytes", f.Bytes, "limit", f.Limit)
 }
 

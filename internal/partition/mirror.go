@@ -38,7 +38,8 @@ func MirrorRefusal(m *metadata.Mirror) error {
 	return ErrPromoting
 }
 
-// MirrorState is the part of the applied state that package link decides. Times are ms since 1970.
+// MirrorState is the part of the applied state that a cluster link (package link) maintains. Times
+// are ms since 1970.
 type MirrorState struct {
 	// Serial counts the changes, and Round is that of metadata.Mirror.
 	Serial int64
@@ -54,13 +55,13 @@ type MirrorState struct {
 	EpochStart         int64
 	// All that the source had at the time Synced is here. No record was fetched before Began.
 	Synced, Began int64
-	// SourceEnd is an end that the source has had, or -1.
+	// SourceEnd is an end offset that was observed on the source, or -1.
 	SourceEnd int64
 	// Missed counts the offsets below MissedTo that the source deleted before they were copied.
 	Missed, MissedTo int64
 
-	// Closed is when copying ended for a promotion, or 0. The log ended at Copied then, and Aborted
-	// transactions were open.
+	// Closed is when copying ended for a promotion, or 0. Copied is the log end offset at that
+	// time, and Aborted the number of transactions that were open.
 	Closed, Copied int64
 	Aborted        int
 }
@@ -68,7 +69,7 @@ type MirrorState struct {
 // mirrorState is a part of the applied state.
 type mirrorState struct {
 	MirrorState
-	Filled int64 // the offset after the last filler
+	Filled int64 // the offset after the last filler, an empty batch that covers a gap
 }
 
 // mirrorChange is the body of a commandMirror.
@@ -83,7 +84,7 @@ type Mirror struct {
 	filled atomic.Int64 // mirrorState.Filled
 }
 
-// Mirror returns the partition's side of links.
+// Mirror returns the partition's interface for cluster links.
 func (p *parts) Mirror() *Mirror { return &p.mirror }
 
 // Position is the applied state of a mirror. Each write names the position from which it was made,
@@ -188,7 +189,8 @@ func (pr *mirrorProposal) prepare(p *Partition) bool {
 	return true
 }
 
-// excludes reports whether the next entry may find the partition a mirror. Partition.mu is held.
+// excludes reports whether clients' writes must be rejected, because the partition is a mirror or
+// may be one by the next entry. Partition.mu is held.
 func (m *Mirror) excludes() bool { return m.p.st.mirror.Active || m.p.ov.mirrorChanges }
 
 // apply carries out a commandMirror.
@@ -206,7 +208,7 @@ func (m *Mirror) apply(e *raftpb.Entry) error {
 	return nil
 }
 
-// observe notes a batch that the producers have noted.
+// observe updates the mirror state for an applied batch, after the producer table has observed it.
 func (s *mirrorState) observe(h *record.Header, table *producers.Table) {
 	if h.IsFiller() {
 		s.Filled = h.LastOffset() + 1
@@ -218,10 +220,10 @@ func (s *mirrorState) observe(h *record.Header, table *producers.Table) {
 	table.DropUnlessInTransaction(h.ProducerID)
 }
 
-// fetch is Partition.fetch without fillers, on which some clients stall. If only fillers are left,
-// the last one tells the client where the log ends.
+// fetch wraps Partition.fetch and omits filler batches, on which some clients stall. If only
+// fillers are left, it returns the last one, which tells the client where the log ends.
 func (m *Mirror) fetch(req FetchRequest) (FetchResult, error) {
-	// A restore does not see the batches that stay in the bucket.
+	// A restore does not see the batches that stay in object storage.
 	if t := m.p.Tier(); req.Offset >= m.filled.Load() && (!t.imported.Load() || req.Offset >= t.LocalStart()) {
 		return m.p.fetch(req)
 	}
@@ -230,7 +232,7 @@ func (m *Mirror) fetch(req FetchRequest) (FetchResult, error) {
 		if err != nil || len(res.Records) == 0 {
 			return res, err
 		}
-		var kept, last []byte // The records may belong to the bucket's cache, so they are not moved.
+		var kept, last []byte // The records may belong to the object storage cache, so they are not moved.
 		_ = record.Each(res.Records, func(h record.Header, b []byte) error {
 			if last, req.Offset = b, h.LastOffset()+1; !h.IsFiller() {
 				kept = append(slices.Grow(kept, len(res.Records)-len(kept)), b...)

@@ -14,9 +14,9 @@ const MaxGap = 1 << 42
 // copyEntry is the size in bytes up to which the batches of a Copy share an entry.
 const copyEntry = 1 << 20
 
-// Copy turns batches of another cluster into entries like those of producers, so that applying,
-// extents, catch-up and recovery need not know of mirrors. It refuses whatever would fence the
-// replicas. After an error it still has the batches before.
+// Copy turns another cluster's batches into the same entries that producers create, so that
+// applying, extents, catch-up and recovery need no special case for mirrors. It rejects any batch
+// that would fence the replicas. After an error it still holds the earlier batches.
 type Copy struct {
 	epoch    int32
 	end      int64
@@ -25,7 +25,7 @@ type Copy struct {
 	expected int // bytes that are yet to come
 }
 
-// NewCopy begins a copy of about so many bytes, which continues at a position.
+// NewCopy starts a copy that continues the log at a position. bytes is its estimated size.
 func NewCopy(at *Position, bytes int) *Copy {
 	return &Copy{epoch: int32(at.Term), end: at.End, open: slices.Clone(at.Open), expected: bytes}
 }
@@ -96,7 +96,7 @@ func (c *Copy) AbortAll(timestamp int64) error {
 	return nil
 }
 
-// Fill lets the copy end at an offset, unless it ends later.
+// Fill extends the copy to an offset with filler batches, unless it already reaches that offset.
 func (c *Copy) Fill(to int64) error {
 	if to <= c.end {
 		return nil

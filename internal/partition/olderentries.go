@@ -36,7 +36,7 @@ func (o *olderEntries) note(mixed bool) {
 	}
 }
 
-// possible says whether the entries being applied may be such ones.
+// possible reports whether the entries being applied may come from a leader of an older release.
 func (o *olderEntries) possible() bool { return o.expected.Load() || o.mixed.Load() }
 
 // settle finds out, at a flush, whether such entries may still come. applied is the term of the

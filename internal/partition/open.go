@@ -12,9 +12,9 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
-// open restores the state and the files that a checkpoint describes. A replica with damaged files
-// starts too, as unfit. logKnown says that the checkpoint was read from the write-ahead log. If
-// not, the replica is new, and open adds its first manifest to the checkpoint.
+// open restores the state and the files that a checkpoint describes. A replica with corrupt files
+// starts too, as ineligible to lead. logKnown says that the checkpoint was read from the
+// write-ahead log. If not, the replica is new, and open adds its first manifest to the checkpoint.
 func (p *Partition) open(cp *wal.Checkpoint, logKnown bool) error {
 	st, isNew, err := p.decodeCheckpoint(*cp)
 	if err != nil {
@@ -94,7 +94,7 @@ func (p *Partition) unusable(offset int64, reason string) error {
 }
 
 // openGeneration opens the generation of a manifest. It removes the others of numbers, which are
-// those on the disk, unless files are damaged: they may have been moved there.
+// those on the disk, unless files are corrupt: they may have been moved there.
 func (p *Partition) openGeneration(m *manifest.Manifest, numbers []uint64) (*store.Generation, error) {
 	if !slices.Contains(numbers, m.Generation) {
 		if err := p.m.makeDir(p.store.Path(m.Generation)); err != nil {
@@ -108,7 +108,7 @@ func (p *Partition) openGeneration(m *manifest.Manifest, numbers []uint64) (*sto
 	for _, n := range numbers {
 		if n != g.Number && len(g.Damage()) == 0 {
 			if err := p.m.cfg.FS.RemoveAll(p.store.Path(n)); err != nil {
-				p.logger.Error("removing a replaced generation; it goes at the next start", "error", err)
+				p.logger.Error("failed to remove a replaced segment directory; retrying at the next start", "error", err)
 			}
 		}
 	}

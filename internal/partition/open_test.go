@@ -39,10 +39,12 @@ func TestSegmentShorterThanItsCheckpointIsDamage(t *testing.T) {
 	c.flow()
 	c.settle()
 	p := nd.p
-	if _, err := p.Fetch(FetchRequest{Offset: 0, MaxBytes: 1 << 20, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}); !errors.Is(err, ErrDamaged) || !errors.Is(err, ErrStorage) {
+	if _, err := p.Fetch(FetchRequest{Offset: 0, MaxBytes: 1 << 20, CurrentLeaderEpoch: -1,
+		LastFetchedEpoch: -1}); !errors.Is(err, ErrDamaged) || !errors.Is(err, ErrStorage) {
 		t.Fatalf("got %v", err)
 	}
-	if res, err := p.Fetch(FetchRequest{Offset: 2, MaxBytes: 1 << 20, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}); err != nil || len(res.Records) == 0 || res.HighWatermark != 5 {
+	if res, err := p.Fetch(FetchRequest{Offset: 2, MaxBytes: 1 << 20, CurrentLeaderEpoch: -1,
+		LastFetchedEpoch: -1}); err != nil || len(res.Records) == 0 || res.HighWatermark != 5 {
 		t.Fatalf("got %+v, %v", res, err)
 	}
 	if d := p.Damage(); len(d) != 1 || d[0].From != 0 || d[0].To != 2 {

@@ -31,10 +31,10 @@ type Replica interface {
 	// CheckpointLocal gives the log a state whose records are durable, and the manifest of their
 	// files. done, if set, is called once the checkpoint is durable too.
 	CheckpointLocal(index, term uint64, state, local []byte, done func(error))
-	// SetUnfit keeps the replica out of the leadership, or lets it back; see
-	// multiraft.Replica.SetUnfit.
+	// SetIneligible sets whether the replica is ineligible to lead; see
+	// multiraft.Replica.SetIneligible.
 	SetUnfit(unfit bool)
-	// StepDown ends a damaged replica's leadership; see multiraft.Replica.StepDown.
+	// StepDown ends a corrupt replica's leadership; see multiraft.Replica.StepDown.
 	StepDown()
 	// Fence takes the replica out of its Raft group; see multiraft.Replica.Fence.
 	Fence(err error)
@@ -312,7 +312,7 @@ func (p *Partition) storageFailed(op string, err error) error {
 		unusable := &store.UnusableError{Dir: damaged.File, Offset: p.hw.Load(), Reason: damaged.Reason}
 		err = fmt.Errorf("%s %s-%d: %w: %w", op, p.topic, p.index, unusable, err)
 		p.fault.CompareAndSwap(nil, &err)
-		p.logger.Error("this replica can't go on: its files are damaged", "error", err)
+		p.logger.Error("fencing this replica: its files are corrupt or missing", "error", err)
 		if r := p.raft(); r != nil {
 			r.Fence(err) // a leader refuses writes from now on, so no Apply would tell Raft
 		}

@@ -17,7 +17,7 @@ import (
 // declares an interface to the partition: integrityEnv and catchupEnv implement them.
 type parts struct {
 	store    *store.Store        // the files
-	health   *integrity.Health   // the known damage
+	health   *integrity.Health   // the known corruption
 	repairer *integrity.Repairer // fetches damaged records again
 	prover   *integrity.Prover   // compares the replicas
 	server   *catchup.Server     // sends records to replicas that lack them
@@ -31,7 +31,7 @@ type parts struct {
 }
 
 // Opened reports whether the replica's files were opened, and its state was restored. Until then
-// the state is empty. It stays so if the replica's log was damaged at the start.
+// the state is empty. It stays so if the replica's log was corrupt at the start.
 func (p *parts) Opened() bool { return p.opened.Load() }
 
 // addParts makes the parts of a partition whose files are in dir.
@@ -88,10 +88,10 @@ func (p *Partition) Receive(env transport.Envelope, from multiraft.Peer) {
 	}
 }
 
-// Damage is a segment with damage.
+// Damage is a segment with corruption.
 type Damage = integrity.Damage
 
-// Damage returns the known damage of this replica.
+// Damage returns the known corruption of this replica.
 func (p *Partition) Damage() []Damage { return p.health.Damage() }
 
 // Scrub begins a pass over the partition's records on disk. One caller at a time may use it.

@@ -33,7 +33,7 @@ type produceProposal struct {
 	txn        Transaction
 	lastEnded  int64         // the producer's last ended transaction when the batch came
 	refused    bool          // it did not get as far as the log
-	faults     []RecordError // of its Verdict
+	faults     []RecordError // of its ValidationResult
 	done       func(ProduceResult)
 
 	// Under Partition.mu.

@@ -23,12 +23,12 @@ const (
 	taskStage                      // fetch the records of a snapshot
 	taskRetire                     // remove generations that are not needed any more
 	taskMaintain                   // retention, and the removal of files: see upkeep.maintain
-	taskRepair                     // replace damaged records
+	taskRepair                     // replace corrupt records
 	taskProof                      // compare this replica with the others
 	taskExpire                     // look for idempotent producers that have expired
 	taskSweep                      // remove those from the archive
 	taskRemoveOld                  // remove the files that a durable checkpoint omits
-	taskOffload                    // give up local records that the bucket has
+	taskOffload                    // delete local records that are in object storage
 )
 
 // trash holds the files that a deleted partition leaves.
@@ -48,16 +48,16 @@ type schedule struct {
 	slotWait []*Partition // wait for a slot
 	seals    sealQueue
 
-	flushedAt   time.Time // when the last of dirty was
+	flushedAt   time.Time // when the last dirty partition was flushed
 	maintainAt  time.Time
 	expireAt    time.Time
 	proveAt     time.Time
-	proveWanted bool // something was applied, so that leaders have sums to tell
+	proveWanted bool // something was applied, so leaders have new checksums to send
 	timer       clock.Timer
 	timerAt     time.Time // zero: not armed
 }
 
-// scheduled is a partition's place in the manager's schedule. Manager.mu guards it.
+// scheduled is a partition's scheduling state in the manager. Manager.mu guards it.
 type scheduled struct {
 	tasks      task
 	queued     bool
@@ -475,7 +475,8 @@ func (m *Manager) finish(all []*Partition) {
 	}
 	wg.Wait()
 	if n := left.Load(); n > 0 {
-		m.cfg.Logger.Info("the disk is slow: the last records of some partitions are in the write-ahead log only, and the next start reads them there", "partitions", n)
+		m.cfg.Logger.Info("the disk is slow: the last records of some partitions are in the write-ahead log only, "+
+			"and the next start reads them there", "partitions", n)
 	}
 }
 

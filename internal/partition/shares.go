@@ -16,8 +16,8 @@ import (
 // Shares serves the share groups of a partition (package share). Its methods are safe for
 // concurrent use. They call done once, on any goroutine, and done must not block.
 //
-// One command at a time is on its way into the log. The next one carries all operations that have
-// come meanwhile, of all groups.
+// Only one Raft command is in flight at a time. The next one batches the operations of all groups
+// that have arrived meanwhile.
 type Shares struct {
 	p       *Partition
 	seen    atomic.Uint64 // Partition.leading at the last call of follow
@@ -28,13 +28,13 @@ type Shares struct {
 
 	// Partition.mu guards the rest.
 	lead  *shareLead // nil until a share group needs this leader
-	after []func()   // are called by unlock
+	after []func()   // callbacks that unlock runs
 	// priorTerm is the term of the applied entries before those of the latest term.
 	priorTerm uint64
 	received  *receivedHandover // may be nil
 }
 
-// shareLead is what a leader knows of share groups in one term.
+// shareLead is a leader's unreplicated share group state for one term.
 type shareLead struct {
 	term    uint64
 	began   time.Time
@@ -55,10 +55,10 @@ type shareQueue struct {
 	waiters []*Waiter // the one that has waited longest first
 	timer   clock.Timer
 	due     time.Duration     // of timer; 0: not set
-	coming  *objformat.Coming // the last download for which its records have waited, or nil
+	coming  *objformat.Coming // the last object storage download that its records waited for, or nil
 	// The sizes of the last batch that was read, and of each of its records.
 	batchBytes, recordBytes int64
-	unsent                  []*unsentLocks // only with an agenda
+	unsent                  []*unsentLocks // only with a delivery schedule
 }
 
 // shareChange is an operation that waits for a command.
@@ -75,7 +75,8 @@ const (
 	sharePause = 100 * time.Millisecond
 )
 
-// ShareCounts count records that share groups have got from the leaders on a node.
+// ShareCounts counts the records that a node's leaders have delivered to share groups, and their
+// outcomes.
 type ShareCounts struct {
 	Delivered, Expired atomic.Int64
 	Acknowledged       [share.Renew + 1]atomic.Int64 // by type
@@ -89,7 +90,7 @@ func (p *parts) Shares() *Shares { return &p.shares }
 
 func (s *Shares) lock() { s.p.mu.Lock() }
 
-// unlock begins the next command if it can, releases the lock, and calls what had to wait for that.
+// unlock proposes the next command if it can, releases the lock, and runs the deferred callbacks.
 func (s *Shares) unlock() {
 	if l := s.lead; l != nil && !l.busy && len(l.pending) > 0 {
 		s.propose(l)
@@ -102,7 +103,7 @@ func (s *Shares) unlock() {
 	}
 }
 
-// answer has done called once the lock is released.
+// answer schedules done to be called once the lock is released.
 func (s *Shares) answer(done func(error), err error) {
 	if done != nil {
 		s.after = append(s.after, func() { done(err) })
@@ -217,7 +218,7 @@ func (s *Shares) openQueue(l *shareLead, group string, set share.Settings) (*sha
 	return l.queues[group], nil
 }
 
-// advance brings a queue's agenda up to date, if it has one.
+// advance brings a queue's delivery schedule up to date, if it has one.
 func (s *Shares) advance(q *shareQueue) {
 	if q.Settings.Any() {
 		q.Advance(clock.Earliest(s.p.m.cfg.Clock).UnixMilli(), s.p.st.start)
@@ -227,7 +228,8 @@ func (s *Shares) advance(q *shareQueue) {
 // serves reports whether a queue that was found under an earlier lock is still in use.
 func (s *Shares) serves(q *shareQueue) bool { return q.lead == s.lead && q.Valid() }
 
-// changed follows each change of a queue. done, if set, is called once the change is applied.
+// changed must be called after each change of a queue. done, if set, is called once the change is
+// applied.
 func (s *Shares) changed(q *shareQueue, done func(error)) {
 	l := q.lead
 	if op := q.Changes(); len(op.Marks) > 0 {
@@ -240,7 +242,8 @@ func (s *Shares) changed(q *shareQueue, done func(error)) {
 	s.setTimer(q)
 }
 
-// setTimer lets the queue change when a lock or a delay ends, or a job is due for a waiting fetch.
+// setTimer arms the queue's timer for the next expiry of a lock or a delay, or for the next due job
+// if a fetch is waiting.
 func (s *Shares) setTimer(q *shareQueue) {
 	l := q.lead
 	due := q.Due()
@@ -264,7 +267,7 @@ func (s *Shares) setTimer(q *shareQueue) {
 	})
 }
 
-// propose makes a command of pending operations.
+// propose batches pending operations into one Raft command.
 func (s *Shares) propose(l *shareLead) {
 	var body []byte
 	n := 0
@@ -295,7 +298,7 @@ func (s *Shares) ended(l *shareLead, changes []shareChange, err error) {
 		s.reportDead(c.op)
 		switch q := c.queue; {
 		case q == nil || !s.serves(q):
-		case err != nil: // The marks may be committed yet, so their records can't be delivered.
+		case err != nil: // The marks may still be committed, so their records can't be delivered.
 			l.pending = append(l.pending, shareChange{op: c.op, queue: q})
 		default:
 			q.Applied(&c.op, s.now(l))
@@ -341,9 +344,10 @@ func (s *Shares) reportDead(op share.Op) {
 // ShareMember is a member of a share group, with the group's present settings.
 type ShareMember struct {
 	Group, ID string
-	Via       int64 // see share.Take
+	Via       int64 // see share.Acquisition
 	Settings  share.Settings
-	// Strict refuses its acks without a lock also below the group's start.
+	// Strict rejects acks for records that the member has not locked, even below the group's start
+	// offset.
 	Strict bool
 }
 
@@ -423,7 +427,7 @@ func (s *Shares) Progress(group string) (p share.Progress, locks int64, err erro
 	return p, locks, err
 }
 
-// Limit returns the bound that keeps records from a group's members on this leader, if any does.
+// Limit returns the limit that restricts deliveries to a group on this leader, if there is one.
 func (s *Shares) Limit(group string) share.Limit {
 	s.p.mu.Lock()
 	defer s.p.mu.Unlock()

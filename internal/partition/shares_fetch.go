@@ -13,15 +13,15 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// ShareTicket is a moment in the term of a leader. If an entry that was proposed after it is
-// committed, the replica still led at that moment.
+// ShareTicket marks a point in a leader's term. If an entry that was proposed after it is
+// committed, the replica was still the leader at that point.
 type ShareTicket struct {
 	lead     *shareLead
 	end      int64
 	proposed uint64
 }
 
-// Ticket returns the present moment, for Confirm.
+// Ticket returns a ticket for the current point in the term, to be passed to Confirm.
 func (s *Shares) Ticket() ShareTicket {
 	s.lock()
 	defer s.unlock()
@@ -39,15 +39,15 @@ type Delivery struct {
 
 	member string
 	queue  *shareQueue
-	unsent *unsentLocks // nil unless the group has an agenda
+	unsent *unsentLocks // nil unless the group has a delivery schedule
 }
 
-// maxShareReads bounds the reads of one fetch in a partition whose available records lie apart.
+// maxShareReads limits the reads of one fetch in a partition whose available records are scattered.
 const maxShareReads = 32
 
-// Lock locks records for a member. They have at most maxBytes, except for the first batch of t. If
-// other fetches than w wait, it leaves them their part. Errors: share.ErrNoState, and those of
-// Fetch.
+// Lock acquires records for a member, up to maxBytes. Only the first batch of t may exceed that. If
+// fetches other than w are waiting, Lock leaves them a fair share. It returns share.ErrNoState, or
+// the errors of Fetch.
 func (s *Shares) Lock(m *ShareMember, t *share.Take, maxBytes int, w *Waiter) (Delivery, error) {
 	s.lock()
 	defer s.unlock()
@@ -94,12 +94,12 @@ func (s *Shares) Lock(m *ShareMember, t *share.Take, maxBytes int, w *Waiter) (D
 		from = d.add(t, at.First, &res, s.now(q.lead))
 	}
 	if s.changed(q, nil); len(d.Locked) > 0 {
-		err = nil // The next fetch meets it again.
+		err = nil // The next fetch gets the error again.
 	}
 	return d, err
 }
 
-// divide lowers what t takes to its part of the ready records, if other fetches than w wait.
+// divide limits t to a fair share of the deliverable records, if fetches other than w are waiting.
 func (q *shareQueue) divide(t *share.Take, end int64, w *Waiter) {
 	n := int64(len(q.waiters))
 	if !slices.Contains(q.waiters, w) {
@@ -155,12 +155,14 @@ func wasAborted(h *record.Header, res *FetchResult) bool {
 	return false
 }
 
-// Confirm calls done with nil once it is certain that this replica led at some moment after since,
-// in the term of the delivery. Otherwise a deposed leader could deliver records that its successor
-// has seen accepted. The commit of the fetch's own acks proves it, and so does that of the records
-// for which it has waited. Only without these a quorum is asked.
+// Confirm calls done with nil once it is certain that this replica was the leader at some point
+// after since, in the term of the delivery. Otherwise a deposed leader could deliver records that
+// were already accepted on its successor. Committing the fetch's own acks proves the leadership,
+// and so does committing the records that it waited for. Only without either does Confirm ask a
+// quorum.
 //
-// A group with an agenda always asks: a successor waits out only locks from before its election.
+// For a group with a delivery schedule it always asks, because a successor's failover wait covers
+// only the locks from before its election.
 func (s *Shares) Confirm(d *Delivery, since ShareTicket, done func(error)) {
 	l := d.queue.lead
 	if d.unsent != nil {
@@ -193,7 +195,7 @@ func (s *Shares) confirmJobs(d *Delivery) error {
 	return nil
 }
 
-// Sent counts a delivery that goes to its member.
+// Sent updates the metrics for a delivery that is sent to its member.
 func (s *Shares) Sent(d *Delivery) {
 	s.p.NoteFetched(len(d.Records))
 	for _, m := range d.Locked {
@@ -201,7 +203,7 @@ func (s *Shares) Sent(d *Delivery) {
 	}
 }
 
-// Withdraw ends the locks of a delivery that does not go to its member.
+// Withdraw removes the locks of a delivery that will not be sent to its member.
 func (s *Shares) Withdraw(d *Delivery) {
 	s.lock()
 	defer s.unlock()
@@ -218,13 +220,14 @@ func (s *Shares) Withdraw(d *Delivery) {
 	s.changed(q, nil)
 }
 
-// Watch lets w fire when it is its turn to lock records, or when the leadership or the group ends.
-// Only the first waiter of a group fires. The turn passes on with Unwatch, which must follow. A
-// waiter that waits already keeps its place.
+// Watch makes w fire when it is its turn to lock records, or when the leadership or the group ends.
+// Only the first waiter of a group fires. The caller must call Unwatch, which passes the turn on. A
+// waiter that is already queued keeps its position.
 //
-// It returns how long the fetch may wait. Clients that fetch ahead send their acks only after the
-// answer, so a member could wait for locks that it holds itself. Such a wait lasts as long as the
-// member has had them: quick members are back at once, and slow ones ask ever less often.
+// Watch returns how long the fetch may wait. Clients that prefetch send their acks only after the
+// response, so a member could be waiting for its own locks. That wait is limited to the time for
+// which the member has held them: fast members get a response at once, and slow ones poll less and
+// less often.
 func (s *Shares) Watch(m *ShareMember, w *Waiter) time.Duration {
 	s.lock()
 	defer s.unlock()

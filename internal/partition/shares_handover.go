@@ -10,9 +10,9 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// Locks and delays are not replicated. A replica that ceases to lead sends them to the others, and
-// the next leader takes them over. Until then, and if the message never comes, that leader treats the
-// records of earlier terms as in doubt (share.Doubt).
+// Locks and delays are not replicated. A leader that steps down sends them to the other replicas,
+// and the next leader adopts them. Until then, and if the message never arrives, the new leader
+// assumes that the records of earlier terms may be locked (share.UnknownLocks).
 
 // handoverKept is how long a replica keeps a handover in case it is elected.
 const handoverKept = 10 * time.Second
@@ -22,14 +22,15 @@ type receivedHandover struct {
 	arrived time.Time
 }
 
-// unsentLocks are locks of which their member will not hear if the term ends first.
+// unsentLocks are locks whose records have not been sent to their member, and will not be if the
+// term ends first.
 type unsentLocks struct {
 	member string
 	marks  []share.Mark
 	again  bool // they come from share.Queue.Relock
 }
 
-// takeBack undoes some of these locks.
+// undoLocks undoes some of these locks.
 func (q *shareQueue) takeBack(u *unsentLocks, marks []share.Mark) {
 	if u.again {
 		q.UndoRelock(u.member, marks)
@@ -38,12 +39,13 @@ func (q *shareQueue) takeBack(u *unsentLocks, marks []share.Mark) {
 	}
 }
 
-// forget is called when the locks were taken back, or may reach their member.
+// forget stops tracking u, because its locks were undone, or its records may now reach the member.
 func (q *shareQueue) forget(u *unsentLocks) {
 	q.unsent = slices.DeleteFunc(q.unsent, func(x *unsentLocks) bool { return x == u })
 }
 
-// handOver sends the locks and delays of a term that has ended. Older releases ignore the message.
+// sendHandover sends the locks and delays of an ended term to the other replicas. Older releases
+// ignore the message.
 func (s *Shares) handOver(l *shareLead) {
 	r := s.p.raft()
 	if r == nil || s.p.st.shares.Empty() {
@@ -66,11 +68,12 @@ func (s *Shares) handOver(l *shareLead) {
 	})
 }
 
-// receive takes the message of handOver, which may come before or after this replica is elected.
+// receive handles the message of sendHandover, which may arrive before or after this replica is
+// elected.
 func (s *Shares) receive(body []byte) {
 	h, err := share.DecodeHandover(body)
 	if err != nil {
-		s.p.logger.Warn("the former leader's locks of share groups can't be read", "error", err)
+		s.p.logger.Warn("failed to decode the previous leader's share group locks", "error", err)
 		return
 	}
 	s.lock()
@@ -119,8 +122,8 @@ func (s *Shares) inherit(l *shareLead) {
 	}
 }
 
-// refusal returns the error for acks without locks. While the locks may still arrive, it lets the sender
-// try again.
+// refusal returns the error for acks without locks. The error is retriable while the locks may
+// still arrive in a handover.
 func (s *Shares) refusal(q *shareQueue, notLocked error) error {
 	if l := q.lead; q.Settings.Ordered && !l.inherited && l.doubt.Below > 0 && s.now(l) < share.HandoverTime {
 		return multiraft.ErrNotLeader

@@ -11,9 +11,9 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// A group with an order or a delivery delay gets its records in three steps. The fetch reads ahead
-// into the group's agenda, locks the jobs that the agenda lets pass, and then reads their records.
-// The partition is not locked during the reads.
+// A fetch of a group with ordered or delayed delivery has three steps. It reads ahead into the
+// group's delivery schedule, locks the jobs that are deliverable, and then reads their records. The
+// partition's mutex is not held during the reads.
 
 const (
 	// jobReadBytes bounds one read.
@@ -23,7 +23,8 @@ const (
 	leastJobRead = 32 << 10
 )
 
-// lockJobs is Lock for a group with an agenda. It is called with the lock, and releases it meanwhile.
+// lockJobs is Lock for a group with a delivery schedule. It is called with the lock, and releases
+// it meanwhile.
 func (s *Shares) lockJobs(q *shareQueue, t *share.Take, maxBytes int, w *Waiter) (Delivery, error) {
 	d := Delivery{member: t.Member, queue: q}
 	takenBefore := t.Taken
@@ -34,7 +35,7 @@ func (s *Shares) lockJobs(q *shareQueue, t *share.Take, maxBytes int, w *Waiter)
 	if !s.serves(q) {
 		return Delivery{}, multiraft.ErrNotLeader
 	}
-	if q.Settings != settings { // The group may have another end now, or no agenda.
+	if q.Settings != settings { // The readable end offset may have changed, or the schedule may be gone.
 		s.changed(q, nil)
 		return d, nil
 	}
@@ -43,7 +44,7 @@ func (s *Shares) lockJobs(q *shareQueue, t *share.Take, maxBytes int, w *Waiter)
 	if len(marks) == 0 {
 		q.divide(t, end, w)
 		exact := t.Exact
-		t.Exact = true // Batches are cut, so no record is taken to complete one.
+		t.Exact = true // Batches are trimmed, so no extra records are locked to complete one.
 		marks = q.Lock(t, 0, end, s.now(q.lead), nil)
 		t.Exact = exact
 	}
@@ -78,13 +79,14 @@ func (s *Shares) lockJobs(q *shareQueue, t *share.Take, maxBytes int, w *Waiter)
 	err = q.awaits(err)
 	s.changed(q, nil)
 	if len(d.Locked) > 0 {
-		return d, nil // The next fetch meets an error again.
+		return d, nil // The next fetch gets any error again.
 	}
 	q.forget(d.unsent)
 	return d, err
 }
 
-// awaits returns nil for the error of a read that a later fetch can repeat, and notes a download.
+// awaits turns a read error into nil if a later fetch can retry the read. It remembers a pending
+// download from object storage.
 func (q *shareQueue) awaits(err error) error {
 	if coming, ok := errors.AsType[*objformat.Coming](err); ok {
 		q.coming = coming
@@ -96,8 +98,8 @@ func (q *shareQueue) awaits(err error) error {
 	return err
 }
 
-// readAhead fills the agenda until it has enough jobs for t. A fetch that has some does not read far
-// for more. It stops when the settings change, because end belongs to them.
+// readAhead fills the delivery schedule until it has enough jobs for t. Once any job is ready, it
+// stops after jobReadBytes. It also stops when the settings change, because end depends on them.
 func (s *Shares) readAhead(q *shareQueue, t *share.Take, end int64) error {
 	settings := q.Settings
 	for spent := 0; spent < jobReadBytes || spent < jobStepBytes && q.Ready(end, 1) == 0; {
@@ -144,7 +146,7 @@ func (s *Shares) compacted(below int64) {
 	}
 }
 
-var errEnoughJobs = errors.New("the agenda takes no more jobs")
+var errEnoughJobs = errors.New("the delivery schedule is full")
 
 // listJobs adds the records of a fetch to r, and returns about how many bytes it has decoded.
 func listJobs(r *share.Reading, res *FetchResult) (bytes int) {
@@ -176,8 +178,8 @@ func listJobs(r *share.Reading, res *FetchResult) (bytes int) {
 	return bytes
 }
 
-// jobReader reads the records of locked jobs, and cuts their batches down to them. Otherwise a batch
-// with many jobs of one key would travel once for each.
+// jobReader reads the records of locked jobs, and trims their batches to just those records.
+// Otherwise a batch with many jobs of one key would be sent once per job.
 type jobReader struct {
 	p           *Partition
 	maxBytes    int
@@ -189,7 +191,7 @@ type jobReader struct {
 	records              []byte
 }
 
-var errAnswerFull = errors.New("the answer takes no more records")
+var errAnswerFull = errors.New("the response is full")
 
 func (r *jobReader) run() error {
 	var buf []byte

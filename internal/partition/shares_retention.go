@@ -10,7 +10,8 @@ import (
 
 // ShareNeeds says how long a share group needs the unfinished records of a topic.
 type ShareNeeds struct {
-	// Keep is the age up to which retention by time leaves them, 0 if the group does not ask for that.
+	// Keep is the age up to which they are exempt from time-based retention, 0 if the group does
+	// not ask for that.
 	Keep  time.Duration
 	Rules share.Rules
 }
@@ -30,8 +31,8 @@ func (s *Shares) needs(group string) ShareNeeds {
 	return s.p.m.cfg.ShareNeeds(group, s.p.topic)
 }
 
-// Retained returns the offset at which the log may start under a topic's retention, without the
-// records that share groups keep. startUnder returns the start that a retention alone asks for.
+// Retained returns the log start offset that a topic's retention allows, lowered to preserve the
+// records that share groups keep. startUnder returns the log start offset for a retention alone.
 func (s *Shares) Retained(r Retention, startUnder func(Retention) int64) int64 {
 	start := startUnder(r)
 	if start <= s.p.LogStart() {
@@ -51,8 +52,8 @@ func (s *Shares) Retained(r Retention, startUnder func(Retention) int64) int64 {
 	return start
 }
 
-// Risk returns the config that will soon remove unfinished records of a group, if any will. It looks
-// only after groups that keep their records or let them wait.
+// Risk returns the config that will soon remove unfinished records of a group, if any will. It
+// checks only groups that keep unfinished records, or use ordered or delayed delivery.
 func (s *Shares) Risk(group string) share.Risk {
 	needs := s.needs(group)
 	if needs == (ShareNeeds{}) {
@@ -66,9 +67,9 @@ func (s *Shares) Risk(group string) share.Risk {
 	return needs.risk(cfg.Retention(), func(r Retention) bool { return at.Lag > 0 && s.startUnder(r) > at.Start })
 }
 
-// risk decides Shares.Risk. removes says whether a retention would remove an unfinished record now.
-// The warning comes at half of the size, which a burst fills quickly, and at four fifths of the time
-// that a due record has.
+// risk implements the decision of Shares.Risk. removes reports whether a retention would remove an
+// unfinished record now. It warns at half of the size limit, because a burst fills the rest
+// quickly, and at four fifths of the time between a record's due time and its removal.
 func (n ShareNeeds) risk(topic Retention, removes func(Retention) bool) share.Risk {
 	r := n.under(topic)
 	switch {
@@ -84,8 +85,8 @@ func (n ShareNeeds) risk(topic Retention, removes func(Retention) bool) share.Ri
 	return share.NoRisk
 }
 
-// startUnder returns the log start that a retention asks for, as far as that is known without waiting
-// for the bucket.
+// startUnder returns the log start that a retention asks for, as far as that is known without
+// waiting for object storage.
 func (s *Shares) startUnder(r Retention) (start int64) {
 	now := s.p.m.cfg.Clock.Now()
 	view, noBucket := s.p.tier.view()

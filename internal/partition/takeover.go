@@ -24,14 +24,15 @@ func (m *Manager) recovering(p *Partition) bool {
 	return m.cfg.Recovering != nil && m.cfg.Recovering(p.topic, p.index)
 }
 
-// choosing reports whether a recovery may still discard the replica. An only voter elects itself
-// meanwhile, but must not serve: groups would find no offsets in an empty replica, and a list that
-// it saved would hide the newest one. If it is chosen, TakeOver begins another term.
+// choosing reports whether a recovery may still discard the replica. A sole voter elects itself
+// meanwhile, but must not serve: consumer groups would find no committed offsets in an empty
+// replica, and an object list that it saved would hide the newest one. If it is chosen, TakeOver
+// begins another term.
 func (m *Manager) choosing(p *Partition) bool {
 	return m.cfg.Choosing != nil && m.cfg.Choosing(p.raftGroup)
 }
 
-// MembersFor returns the replicas with which one of them exchanges messages, and itself.
+// MembersFor returns the replica self, and the replicas with which it may exchange messages.
 func MembersFor(part *metadata.Partition, self uint64) []multiraft.Member {
 	return slices.DeleteFunc(Members(part), func(m multiraft.Member) bool {
 		return part.Recovery.Stage == metadata.Choosing && m.Replica != self

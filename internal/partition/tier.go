@@ -20,13 +20,14 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
-// Tier is the part of a partition that concerns the bucket. It keeps the list of objects, removes
-// the local files of listed records, and reads these from the bucket. It sends no request that
-// changes the bucket: package tier does that for the leader. Its methods are safe for concurrent
-// use.
+// Tier is a partition's part of tiered storage. It keeps the list of uploaded objects, removes the
+// local files of the records in that list, and reads those records from object storage. It never
+// changes object storage: package tier does that for the leader. Its methods are safe for
+// concurrent use.
 //
-// A replica has two starts. The log start is replicated, and clients see it. The local start is
-// where this replica's files begin, and is all that catch-up and repair know.
+// A replica has two start offsets. The log start offset is replicated, and clients see it. The
+// local start offset is where this replica's files begin, and is the only one that catch-up and
+// repair use.
 type Tier struct {
 	p    *Partition
 	list atomic.Pointer[objformat.List] // the applied one; nil while there is none
@@ -46,10 +47,10 @@ type Tier struct {
 	cut cutState
 }
 
-// Bucket connects a node's partitions to the bucket. The functions must be quick.
+// Bucket connects a node's partitions to object storage. The functions must be quick.
 type Bucket struct {
 	Cache *objformat.Cache
-	// Usable says that the bucket answers, and is this cluster's.
+	// Usable reports whether the bucket is reachable, and belongs to this cluster.
 	Usable func() bool
 	// Tight says that the disk is getting full.
 	Tight func() bool
@@ -68,10 +69,10 @@ var noList objformat.List
 // Tier returns the partition's side of tiered storage.
 func (p *parts) Tier() *Tier { return &p.tier }
 
-// List returns the applied list, which the caller must not change.
+// List returns the applied object list, which the caller must not change.
 func (t *Tier) List() *objformat.List { return cmp.Or(t.list.Load(), &noList) }
 
-// Folder returns the place of the partition's objects.
+// Folder returns the location of the partition's objects in the bucket.
 func (t *Tier) Folder() objformat.Folder { return objformat.FolderOf(t.p.topicID, t.p.index) }
 
 // Config returns the topic's present configuration.
@@ -117,7 +118,7 @@ func (s *state) encodedShares() []byte {
 }
 
 // ErrOvertaken says that a command was made for a state that has changed since.
-var ErrOvertaken = errors.New("partition: an earlier entry has come in between")
+var ErrOvertaken = errors.New("partition: the state was changed concurrently")
 
 // Commit replaces the list of the version base by next, if this replica leads in term. After an
 // error the list may be replaced nevertheless, until another one is.
@@ -186,9 +187,9 @@ func (s *state) listed() int64 {
 	return min(s.tier.list.End, s.end)
 }
 
-// offload gives up the local records that the bucket has, as far as local retention, a full disk or
-// damage asks for it. Their files go after the next durable checkpoint. That has the list too,
-// because the manager's step runs both this and the flush.
+// offload drops local records that are in object storage, as far as local retention, a full disk or
+// corruption requires. Their files are deleted after the next durable checkpoint. That checkpoint
+// includes the object list, because the manager's step runs both offload and the flush.
 func (t *Tier) offload() {
 	p, b := t.p, t.p.m.cfg.Bucket
 	if t.List().Mode != objformat.Tiered || b == nil || !b.Usable() {
@@ -220,11 +221,12 @@ func (t *Tier) offload() {
 	}
 }
 
-// probePause is how long offload waits for the answers of the store.
+// probePause is how long offload waits for responses from object storage.
 const probePause = 100 * time.Millisecond
 
-// present returns how far the bucket has the listed offsets [from, to), without waiting for it. The
-// list alone does not say that: objects may be deleted by hand, or lost with their bucket.
+// present returns the offset up to which the objects for [from, to) are known to exist. It does not
+// block. The object list alone is no proof: objects may be deleted by hand, or lost with their
+// bucket.
 func (t *Tier) present(list *objformat.List, from, to int64) int64 {
 	m := t.p.m
 	end, err := objformat.View{Cache: m.cfg.Bucket.Cache, Folder: t.Folder(), List: list}.Present(from, to)
@@ -239,7 +241,7 @@ func (t *Tier) present(list *objformat.List, from, to int64) int64 {
 	return end
 }
 
-// Missed reports, once for each try, that a fetch or the removal of files has missed an object.
+// Missed reports whether a fetch or an offload has failed to find an object since the last call.
 func (t *Tier) Missed() bool { return t.missed.Swap(false) }
 
 // FinalStart returns the local start, once the applied list is objformat.Closing and of a version or

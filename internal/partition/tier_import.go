@@ -87,7 +87,7 @@ func (t *Tier) applyImport(e *raftpb.Entry) (int, error) {
 		if st.end = max(st.end, step.SkipTo); !step.Last {
 			return
 		}
-		// A producer that still runs has gone on since, so its old sequence must not count.
+		// A producer that still runs has continued since, so its old sequence must not count.
 		st.producers = st.producers.Cleared()
 		st.start, st.tier.imported = min(step.Start, st.end), true
 		groups.Cut(st.end)
@@ -139,7 +139,7 @@ func (t *Tier) appendImported(step *Import) error {
 	return nil
 }
 
-// serve lets clients in after the last step.
+// serve starts serving clients after the last step of a restore.
 func (t *Tier) serve() error {
 	p := t.p
 	if err := p.moveLogStart(); err != nil {

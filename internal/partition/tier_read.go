@@ -36,7 +36,7 @@ func (t *Tier) fetch(req FetchRequest, res FetchResult, end int64) (FetchResult,
 		return res, fmt.Errorf("%w: %w", ErrStorage, err)
 	}
 	if req.Offset >= v.List.End { // A full copy has brought files that are newer than the list.
-		return res, fmt.Errorf("%w: this replica has yet to learn where %d is", ErrOffsetNotAvailable, req.Offset)
+		return res, fmt.Errorf("%w: offset %d is not in this replica's object list yet", ErrOffsetNotAvailable, req.Offset)
 	}
 	got, err := v.Read(req.Offset, req.MaxBytes, req.Exact)
 	switch {
@@ -55,8 +55,8 @@ func (t *Tier) fetch(req FetchRequest, res FetchResult, end int64) (FetchResult,
 	return res, nil
 }
 
-// findTime is Partition.findTime for the whole log. The files come first, because they may go
-// meanwhile.
+// findTime is Partition.findTime for both tiers. It searches the local files first, because they
+// may be deleted meanwhile.
 func (t *Tier) findTime(ctx context.Context, timestamp int64, committed bool) (offset, ts int64, epoch int32, err error) {
 	offset, ts, epoch, err = t.p.findTime(timestamp, committed)
 	start, local := t.p.logStart.Load(), t.LocalStart()
@@ -67,7 +67,7 @@ func (t *Tier) findTime(ctx context.Context, timestamp int64, committed bool) (o
 	if err != nil {
 		return -1, -1, -1, fmt.Errorf("%w: %w", ErrStorage, err)
 	}
-	older := *v.List // A recent record is found while the store is away.
+	older := *v.List // A recent record is found even while object storage is unavailable.
 	older.Objects = slices.DeleteFunc(slices.Clone(older.Objects), func(o objformat.Object) bool {
 		return o.From >= local || timestamp == TimestampMax && o.Newest < ts
 	})

@@ -65,11 +65,12 @@ type TopicConfig struct {
 	ReadOnly error
 }
 
-// Tiering says which records go to the bucket, and which stay on the nodes.
+// Tiering says which records go to object storage, and which stay on the nodes.
 type Tiering struct {
 	// Enabled is remote.storage.enable, and Paused remote.log.copy.disable.
 	Enabled, Paused bool
-	// Offloads says that replicas remove what the bucket has. Compacted topics stay whole.
+	// Offloads says that replicas delete local records that were uploaded. Compacted topics keep
+	// all records locally.
 	Offloads bool
 	// Local is local.retention.*.
 	Local Retention
@@ -88,8 +89,8 @@ func (r Retention) Start(l *segment.Log, now time.Time) int64 {
 	return segment.Uploads{Log: l}.RecentStart(now, segment.Config{RetentionBytes: r.Bytes, RetentionAge: r.Age})
 }
 
-// InBucket returns the arguments of objformat.View.Retained. The bytes that are not in the bucket yet
-// count towards the size.
+// InBucket returns the arguments of objformat.View.Retained. The bytes that are not in object
+// storage yet count towards the size.
 func (r Retention) InBucket(now time.Time, onlyLocalBytes int64) (since, bytes int64) {
 	since = math.MinInt64
 	if r.Age >= 0 {
@@ -107,7 +108,8 @@ func (c *TopicConfig) Retention() Retention {
 	return Retention{Bytes: c.Segment.RetentionBytes, Age: c.Segment.RetentionAge}
 }
 
-// tieredSegment is the largest segment of a tiered topic. A file goes only as a whole.
+// tieredSegment is the largest segment size of a tiered topic, because only whole files are
+// deleted.
 const tieredSegment = 64 << 20
 
 func (c *TopicConfig) setTiering(v config.Values) {
@@ -125,7 +127,8 @@ func (c *TopicConfig) setTiering(v config.Values) {
 		return outer
 	}
 	local := retention("local.retention", -2, c.Retention())
-	c.Tiering = Tiering{Enabled: true, Paused: v.Bool("remote.log.copy.disable"), Offloads: !c.Compaction.Enabled, Local: local, Lag: retention("remote.copy.lag", -1, local)}
+	c.Tiering = Tiering{Enabled: true, Paused: v.Bool("remote.log.copy.disable"), Offloads: !c.Compaction.Enabled,
+		Local: local, Lag: retention("remote.copy.lag", -1, local)}
 	if c.Tiering.Offloads {
 		c.Segment.SegmentBytes = min(c.Segment.SegmentBytes, tieredSegment)
 	}
@@ -156,16 +159,17 @@ func NewTopicConfig(set map[string]string, layers config.Layers) TopicConfig {
 		MaxMessageBytes:      int(v.Int("max.message.bytes")),
 		TimestampAfterMaxMs:  v.Int("message.timestamp.after.max.ms"),
 		TimestampBeforeMaxMs: v.Int("message.timestamp.before.max.ms"),
-		Levels:               record.Levels{Gzip: int32(v.Int("compression.gzip.level")), LZ4: int32(v.Int("compression.lz4.level")), Zstd: int32(v.Int("compression.zstd.level"))},
-		RequireKeys:          v.Has("cleanup.policy", "compact"),
-		Compaction:           newCompaction(v),
-		ProducerExpiry:       config.Milliseconds(layers.BrokerNumber(config.ProducerExpiry)),
-		ProducerCheck:        config.Milliseconds(layers.BrokerNumber(config.ProducerExpiryCheck)),
-		LeaderThrottled:      throttle.ParseReplicas(v.String("leader.replication.throttled.replicas")),
-		FollowerThrottled:    throttle.ParseReplicas(v.String("follower.replication.throttled.replicas")),
-		SyncWithin:           syncWithin(v),
-		UncleanElections:     v.Bool("unclean.leader.election.enable"),
-		Segment:              newSegmentConfig(v),
+		Levels: record.Levels{Gzip: int32(v.Int("compression.gzip.level")),
+			LZ4: int32(v.Int("compression.lz4.level")), Zstd: int32(v.Int("compression.zstd.level"))},
+		RequireKeys:       v.Has("cleanup.policy", "compact"),
+		Compaction:        newCompaction(v),
+		ProducerExpiry:    config.Milliseconds(layers.BrokerNumber(config.ProducerExpiry)),
+		ProducerCheck:     config.Milliseconds(layers.BrokerNumber(config.ProducerExpiryCheck)),
+		LeaderThrottled:   throttle.ParseReplicas(v.String("leader.replication.throttled.replicas")),
+		FollowerThrottled: throttle.ParseReplicas(v.String("follower.replication.throttled.replicas")),
+		SyncWithin:        syncWithin(v),
+		UncleanElections:  v.Bool("unclean.leader.election.enable"),
+		Segment:           newSegmentConfig(v),
 	}
 	c.setTiering(v)
 	if v.String("message.timestamp.type") == "LogAppendTime" {

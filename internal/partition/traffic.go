@@ -102,8 +102,8 @@ func countRecords(batches []record.Header) (n int) {
 	return n
 }
 
-// Traffic returns the figures of this moment, by topic: at most maxCountedTopics, and otherTopics
-// if there are more.
+// Traffic returns the current statistics, by topic: at most maxCountedTopics, and otherTopics if
+// there are more.
 func (m *Manager) Traffic() []Traffic {
 	t := &m.traffic
 	t.mu.Lock()

@@ -37,14 +37,15 @@ func (p *Partition) upgradeFiles(st *state, isNew bool, numbers []uint64) (*mani
 }
 
 const (
-	// sealRetry is the pause after a segment could not be read for its seal.
+	// sealRetry is the pause after a segment could not be read to build its index.
 	sealRetry = time.Minute
 	// sealPause follows each MiB within a segment, so that clients keep their share of the disk.
 	sealPause = 10 * time.Millisecond
 )
 
-// sealQueue has the partitions with files of an earlier release. They take turns, a segment each.
-// One worker at a time builds seals, and only while no other work is ready. Manager.mu guards it.
+// sealQueue has the partitions with segments of an earlier release, which need a segment index.
+// They take turns, one segment each. One worker at a time builds indexes, and only while no other
+// work is ready. Manager.mu guards it.
 type sealQueue struct {
 	waiting []*Partition
 	running bool
@@ -101,8 +102,8 @@ func (q *sealQueue) step() {
 	}
 }
 
-// sealForTime builds the seals that a lookup by time needs, as long as ctx allows. The lookup
-// itself reports any failure.
+// sealForTime builds the segment indexes that a lookup by timestamp needs, as long as ctx allows.
+// The lookup itself reports any failure.
 func (p *Partition) sealForTime(ctx context.Context, timestamp int64) error {
 	for {
 		busy := false
@@ -114,7 +115,7 @@ func (p *Partition) sealForTime(ctx context.Context, timestamp int64) error {
 			return nil
 		}
 		if err := ctx.Err(); err != nil {
-			return fmt.Errorf("waiting for the times of stored records: %w", err)
+			return fmt.Errorf("waiting for the timestamp index to be built: %w", err)
 		}
 	}
 }

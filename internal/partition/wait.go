@@ -19,7 +19,7 @@ type waitList struct {
 	ring waitNode
 }
 
-// waitNode is a Waiter's place in a waitList, whose mu guards it.
+// waitNode is a Waiter's entry in a waitList, whose mu guards it.
 type waitNode struct {
 	w          *Waiter
 	offset     int64

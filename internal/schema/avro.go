@@ -11,8 +11,8 @@ import (
 	"unicode"
 )
 
-// This file parses Avro's schemas. It takes what registries take: names in any script, any
-// namespace, defaults of another type, and logical types that are not valid.
+// This file parses Avro schemas. It is as lenient as other registries: it accepts names in any script, any namespace,
+// defaults of the wrong type, and invalid logical types.
 
 // maxAvroName bounds a name with its namespace, in bytes. Each type inside a namespace has a copy.
 const maxAvroName = 500
@@ -48,7 +48,7 @@ type avroType struct {
 
 	fields   []avroField
 	symbols  []string
-	places   map[string]int // of fields or symbols
+	places   map[string]int // the index of each field or symbol
 	item     *avroType      // of an array or a map
 	branches []*avroType
 	overlaps bool // the JSON of a value may fit several branches
@@ -233,7 +233,7 @@ func (p avroParser) fields(t *avroType) (err error) {
 	return nil
 }
 
-// addPlace adds the next field or symbol.
+// addMember adds the next field or symbol.
 func (t *avroType) addPlace(name string) error {
 	if _, twice := t.places[name]; twice {
 		return fmt.Errorf("%s has %.100s twice", t.full(), name)
@@ -245,7 +245,7 @@ func (t *avroType) addPlace(name string) error {
 func checkAvroName(name string) error {
 	for i, c := range name {
 		if c != '_' && !unicode.IsLetter(c) && (i == 0 || !unicode.IsDigit(c)) {
-			return fmt.Errorf("%.100q is no name: use letters, digits and _, and begin with no digit", name)
+			return fmt.Errorf("%.100q is not a valid name: use letters, digits and _, and don't begin with a digit", name)
 		}
 	}
 	if name == "" {

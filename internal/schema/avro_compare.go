@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// promotions has the other types that a primitive reads.
+// promotions maps each primitive reader type to the writer types that can be promoted to it.
 var promotions = map[string][]string{
 	"long": {"int"}, "float": {"int", "long"}, "double": {"int", "long", "float"}, "bytes": {"string"}, "string": {"bytes"},
 }

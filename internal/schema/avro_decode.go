@@ -19,7 +19,7 @@ import (
 const (
 	// maxScale bounds a decimal's digits after the point, and its bytes.
 	maxScale = 1000
-	// recordParts is how many more parts a record counts for. It may have no bytes of its own.
+	// recordParts is the extra cost of a record against maxParts, because a record may take no input bytes.
 	recordParts = 5
 )
 

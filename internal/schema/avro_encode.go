@@ -23,7 +23,7 @@ func (t *avroType) encode(b, value []byte) ([]byte, error) {
 	return new(avroOutput).append(b, t, v, 0)
 }
 
-// avroOutput writes JSON of the form that avroInput makes in Avro's binary encoding.
+// avroOutput encodes JSON, in the form that avroInput produces, in Avro's binary encoding.
 type avroOutput struct {
 	steps int
 	// inDefault is set inside a field's default, where each character of a string is one byte.
@@ -34,7 +34,7 @@ func appendSized[T string | []byte](b []byte, v T) []byte {
 	return append(binary.AppendVarint(b, int64(len(v))), v...)
 }
 
-// misfit says that a value is not of a type. Its text is made only if no other branch fits.
+// typeMismatch says that a value does not match a type. Its message is built only if no other branch matches.
 type misfit struct {
 	t *avroType
 	v *tree
@@ -51,7 +51,7 @@ func (m misfit) Error() string {
 	return fmt.Sprintf("%.60s does not fit the type %.200s", m.v.append(nil, style{}), strings.Join(want, " or "))
 }
 
-// inside is an error in a field or an item.
+// nestedError is an error in a field or an item.
 type inside struct {
 	name string
 	err  error
@@ -118,7 +118,7 @@ func (o *avroOutput) union(b []byte, t *avroType, v *tree, depth int) ([]byte, e
 	return nil, why
 }
 
-// yields reports whether a branch would round a number that another one of its union keeps better.
+// losesPrecision reports whether a branch would round a number that another one of its union keeps better.
 func (o *avroOutput) yields(branch, union *avroType, v *tree) bool {
 	bits := map[string]int{"float": 32, "double": 64}[branch.kind]
 	if bits == 0 || !v.is('0') {

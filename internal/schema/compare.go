@@ -14,9 +14,8 @@ const (
 	maxDifferences = 100
 )
 
-// Unreadable returns the reasons why a reader with the schema s can't read all values that were
-// written with another one, each with its place. There are none if it can. Where that can't be
-// decided, this is given as a reason.
+// Unreadable returns the reasons why a reader with the schema s can't read all values that were written with another
+// one, each with its path. There are none if it can. Where that can't be decided, this is given as a reason.
 func (s *Schema) Unreadable(writer *Schema) []string {
 	if s.Type != writer.Type {
 		return []string{fmt.Sprintf("the reader's schema is %s, and the writer's is %s", s.Type, writer.Type)}
@@ -39,7 +38,7 @@ type comparison struct {
 	steps, depth int
 	quiet        bool // an alternative is being tried
 	verdicts     map[pair]bool
-	assumed      []pair // that fit if those around them do
+	assumed      []pair // pairs that are compatible if the enclosing ones are
 }
 
 type pair struct {
@@ -92,8 +91,8 @@ func (c *comparison) fits(compare func()) bool {
 	return ok
 }
 
-// once compares two types unless that was done before. Inside themselves they are taken to fit, and
-// verdicts that rest on this are forgotten if they do not.
+// once compares two types, and memoizes the result. A recursive occurrence of the pair is assumed to be compatible. If
+// that turns out to be wrong, the results that rest on the assumption are discarded.
 func (c *comparison) once(reader, writer any, compare func()) {
 	key := pair{reader, writer, c.quiet}
 	if ok, known := c.verdicts[key]; !c.spend(1) || known {

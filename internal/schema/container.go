@@ -21,7 +21,7 @@ const (
 
 var (
 	containerHeader = avro.MustParse(`{"type":"map","values":"bytes"}`)
-	errContainer    = errors.New("the container is damaged")
+	errContainer    = errors.New("the container is corrupt")
 )
 
 // Contained returns the objects in a value that is one of Avro's object container files, which have

@@ -33,7 +33,7 @@ const (
 	maxCauses = 5
 	// maxPattern bounds a regular expression that is evaluated, in bytes.
 	maxPattern = 2000
-	// maxBacktracking bounds the time for those patterns of one value that Go lacks.
+	// maxBacktracking bounds the time that one value may spend on patterns that Go's regexp does not support.
 	maxBacktracking = time.Second
 )
 
@@ -56,16 +56,16 @@ type evaluator struct {
 	steps  int
 	weight int   // of a step
 	unsure error // a pattern could not be evaluated
-	// patience is the time that is left for patterns that need backtracking. Comparisons have none,
-	// because their verdicts must not depend on the load of the machine.
+	// timeBudget is the time that is left for patterns that need backtracking. Comparisons have none, because their
+	// results must not depend on the load of the machine.
 	patience time.Duration
 }
 
 // jsonImports finds the documents that $ref names.
 type jsonImports struct {
 	all                    []Import
-	mends                  bool // their blemishes
-	tuples                 bool // are converted
+	mends                  bool // whether violations of the draft are repaired
+	tuples                 bool // whether convertTuples is applied
 	objects, paths, weight int
 }
 
@@ -157,7 +157,8 @@ type jsonCompiler struct {
 	loader    *jsonImports
 	evaluator *evaluator
 	address   string // of the next schema
-	// room is how many more bytes of schemas are worth it. The compiler forgets none of them.
+	// budget is how many more bytes of schemas this compiler takes before it is replaced. It keeps all of them in
+	// memory.
 	room int
 }
 
@@ -404,7 +405,7 @@ func (s *jsonSchema) decode(value []byte, _ []int) ([]byte, error) { return comp
 func compact(value []byte) ([]byte, error) {
 	var out bytes.Buffer
 	if err := json.Compact(&out, value); err != nil {
-		return nil, fmt.Errorf("it is no JSON: %w", err)
+		return nil, fmt.Errorf("it is not valid JSON: %w", err)
 	}
 	return out.Bytes(), nil
 }

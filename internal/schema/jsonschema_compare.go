@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// A reader's JSON Schema reads a writer's if it admits every value that the writer's admits. So
-// each demand of the reader must follow from one of the writer. There is one exception: the
-// branches of a oneOf are taken to exclude each other, so that a branch can be added.
+// A reader's JSON Schema is compatible with a writer's if it admits every value that the writer's admits. So each
+// constraint of the reader must follow from one of the writer. There is one exception: the branches of a oneOf are
+// taken to exclude each other, so that a branch can be added.
 
 // kinds is a set of the kinds of values. A number is an integer or a fraction.
 type kinds uint8
@@ -55,8 +55,8 @@ func (k kinds) String() string {
 	return strings.Join(names, ", ")
 }
 
-// written describes the values that a writer may have at one place. They are of one of the kinds,
-// and obey all the rules, and one rule of each choice.
+// written describes the values that a writer may have at one path. They are of one of the kinds, and obey all the
+// rules, and one rule of each choice.
 type written struct {
 	kinds   kinds
 	rules   []*rule
@@ -93,7 +93,7 @@ func (c jsonComparison) narrow(w written, rules ...*rule) written {
 	return w
 }
 
-// place compares the reader's rule for a place in a value with all rules of the writer for it.
+// compareRules compares the reader's rule for a path in a value with all rules of the writer for it.
 func (c jsonComparison) place(r *rule, writer ...*rule) {
 	var key []byte
 	for _, w := range writer {
@@ -151,7 +151,7 @@ func (c jsonComparison) admits(r *rule, w written) {
 	}
 }
 
-// demand notes a keyword that the reader has, unless it follows from a rule of the writer.
+// checkConstraint reports a keyword of the reader as a difference, unless a rule of the writer implies it.
 func (c jsonComparison) demand(has bool, keyword string, w written, follows func(*rule) bool) {
 	if has && !w.some(follows) {
 		c.differ("the reader's %s is new, stricter or different, so it may refuse values of the writer", keyword)
@@ -259,7 +259,7 @@ func (c jsonComparison) counts(r *rule, w written, what string, of func(*rule) (
 	c.demand(most != nil, "max"+what, w, func(o *rule) bool { _, n := of(o); return n != nil && *n <= *most })
 }
 
-// demands are the indexes of the fields of a rule that decide which values it admits.
+// constraintFields are the indexes of the fields of a rule that decide which values it admits.
 var demands = func() (indexes []int) {
 	notes := strings.Fields("DraftVersion Location ID Anchor Format Title Description Default Comment ReadOnly WriteOnly Examples Deprecated")
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[rule]()) {

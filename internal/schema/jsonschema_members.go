@@ -167,7 +167,8 @@ func dependents(r *rule, name string) ([]string, []*rule) {
 }
 
 func (c jsonComparison) dependencies(r *rule, w written, required map[string]bool) {
-	for _, name := range slices.Concat(slices.Sorted(maps.Keys(r.Dependencies)), slices.Sorted(maps.Keys(r.DependentRequired)), slices.Sorted(maps.Keys(r.DependentSchemas))) {
+	for _, name := range slices.Concat(slices.Sorted(maps.Keys(r.Dependencies)),
+		slices.Sorted(maps.Keys(r.DependentRequired)), slices.Sorted(maps.Keys(r.DependentSchemas))) {
 		names, rules := dependents(r, name)
 		never := slices.Contains(c.propertyRules(c.writer, name, w.rules...), nothing)
 		c.demand(!never, "dependency of "+name, w, func(o *rule) bool {

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// Generators and people write schemas that break their draft's rules, but whose meaning is clear.
-// The compiler gets a mended copy of such a schema. The stored text keeps its blemishes.
+// Generators and people write schemas that break their draft's rules, but whose meaning is clear. The compiler gets a
+// repaired copy of such a schema. The stored text is not changed.
 
 // The values of these keywords are schemas or lists of them, and objects with schemas by name.
 var (
@@ -20,7 +20,7 @@ var (
 	namingKeywords = strings.Fields("$defs definitions dependencies dependentSchemas patternProperties properties")
 )
 
-// annotations has a value of the right type for each keyword that makes no demand.
+// annotations has a value of the right type for each keyword that does not constrain values.
 var annotations = map[string]any{
 	"title": "", "description": "", "$comment": "", "format": "", "contentEncoding": "", "contentMediaType": "",
 	"examples": []any{}, "deprecated": false, "readOnly": false, "writeOnly": false,
@@ -29,7 +29,7 @@ var annotations = map[string]any{
 // drafts has the words by which the address of a metaschema names a draft.
 var drafts = []string{"draft-04", "draft-06", "draft-07", "draft/2019-09", "draft/2020-12"}
 
-// mender mends one document in place.
+// repairer repairs one document in place.
 type mender struct {
 	draft4 bool
 	ids    map[string]bool
@@ -45,7 +45,7 @@ func mend(doc any, address string) {
 	m.schema(root, base)
 }
 
-// mendDraft replaces $schema by the address of the draft that it mentions, or else removes it.
+// repairDraft replaces $schema by the address of the draft that it mentions, or else removes it.
 func mendDraft(s map[string]any) (draft string) {
 	given, _ := s["$schema"].(string)
 	if strings.HasSuffix(strings.TrimSuffix(given, "#"), "//json-schema.org/schema") {
@@ -61,7 +61,7 @@ func mendDraft(s map[string]any) (draft string) {
 	return ""
 }
 
-// schema mends a schema or a list of them, and all inside.
+// schema repairs a schema or a list of them, and all inside.
 func (m mender) schema(v any, base *url.URL) {
 	list, _ := v.([]any)
 	for _, item := range list {
@@ -92,7 +92,7 @@ func (m mender) schema(v any, base *url.URL) {
 	}
 }
 
-// mendLists removes repeated items, and an empty list of required properties.
+// repairLists removes repeated items, and an empty list of required properties.
 func mendLists(s map[string]any) {
 	for _, keyword := range []string{"enum", "required", "type"} {
 		if list, ok := s[keyword].([]any); ok {
@@ -110,7 +110,7 @@ func mendLists(s map[string]any) {
 	}
 }
 
-// id leaves a repeated id to its first schema, and returns the base of the addresses inside s.
+// id makes sure that only the first schema keeps a duplicate id, and returns the base of the addresses inside s.
 func (m mender) id(s map[string]any, base *url.URL) *url.URL {
 	keyword := "$id"
 	if m.draft4 {

@@ -19,8 +19,8 @@ type Parser struct {
 	proto protoImports
 }
 
-// ParseAs reads a schema. An import stands behind those that it needs itself. A file of Protobuf
-// may also be a FileDescriptorProto in base64.
+// ParseAs reads a schema. Each import must come after those that it depends on. A Protobuf file may also be a
+// FileDescriptorProto in base64.
 func ParseAs(of Type, text string, imports ...Import) (*Schema, error) {
 	return new(Parser).Parse(of, text, imports...)
 }
@@ -75,11 +75,11 @@ func Check(of Type, text string, imports []Import) error {
 	}
 	switch {
 	case imported > maxImported:
-		return fmt.Errorf("the schema imports %d bytes, and %d at most are taken", imported, maxImported)
+		return fmt.Errorf("the schema imports %d bytes, and the limit is %d", imported, maxImported)
 	case strings.TrimSpace(text) == "":
 		return errors.New("the schema is empty")
 	case len(text) > MaxText:
-		return fmt.Errorf("the schema has %d bytes, and %d at most are taken", len(text), MaxText)
+		return fmt.Errorf("the schema has %d bytes, and the limit is %d", len(text), MaxText)
 	case of != Avro && of != JSON && of != Protobuf:
 		return fmt.Errorf("the type %.40q is none of AVRO, JSON and PROTOBUF", of)
 	}

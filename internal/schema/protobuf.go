@@ -30,14 +30,14 @@ var errProtoTooComplex = fmt.Errorf("the schema is nested deeper than %d levels,
 // mapEntry finds the option with which Java's serializer writes the entries of maps as messages.
 var mapEntry = regexp.MustCompile(`option\s+map_entry\s*=\s*true`)
 
-// protoFile is a file of Protobuf.
+// protoFile is a compiled .proto file.
 type protoFile struct {
 	file   protoreflect.FileDescriptor
 	known  *protoregistry.Files
 	types  *dynamicpb.Types
 	chosen protoreflect.MessageDescriptor // by For, or nil
-	// entries says that the text has mapEntry. Printing would remove these messages, and so change
-	// the places by which frames name the others.
+	// entries says that the text has mapEntry. Printing would remove these messages, and so change the message indexes
+	// by which the wire format refers to the others.
 	entries bool
 	// verbatim is the text if it has entries, or is of the edition 2024, whose keywords would be lost.
 	verbatim string
@@ -209,9 +209,9 @@ func (p *protoFile) print() (_ string, err error) {
 // The numbers of fields in descriptor.proto, of which the paths of locations consist.
 const fileMessages, messageFields, messageNested = 4, 2, 3
 
-// placeNested returns the lines on which fields and nested messages must be printed for the latter
-// to keep their places, by which frames name them. A map or a group declares a message where it
-// stands. Without lines, the printer puts all fields first.
+// placeNested returns the lines on which fields and nested messages must be printed for the latter to keep their
+// message indexes, which the wire format uses. A map or a group declares a message where it stands. Without lines, the
+// printer puts all fields first.
 func placeNested(all protoreflect.MessageDescriptors, path []int32) (out []*descriptorpb.SourceCodeInfo_Location) {
 	for i := range all.Len() {
 		m, own := all.Get(i), append(slices.Clip(path), int32(i))
@@ -245,7 +245,7 @@ func marshalFile(file *descriptorpb.FileDescriptorProto) []byte {
 	return b
 }
 
-// Descriptor returns a schema of Protobuf as a FileDescriptorProto in base64, and "" for others.
+// Descriptor returns a Protobuf schema as a FileDescriptorProto in base64, and "" for others.
 func (s *Schema) Descriptor() string {
 	p, ok := s.format.(*protoFile)
 	if !ok {

@@ -29,7 +29,7 @@ func (b *protoBounds) unmarshal(value []byte, m protoreflect.Message, depth int)
 		return errTooLarge
 	}
 	if err := (proto.UnmarshalOptions{AllowPartial: true, Resolver: b.types}).Unmarshal(value, m.Interface()); err != nil {
-		return fmt.Errorf("it is no message %s", m.Descriptor().FullName())
+		return fmt.Errorf("it is not a valid message %s", m.Descriptor().FullName())
 	}
 	return b.message(m, depth)
 }

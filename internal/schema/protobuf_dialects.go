@@ -87,9 +87,8 @@ func parseUnlinked(path, text string, validate bool) (parser.Result, error) {
 	return result, err
 }
 
-// UnlinkedDescriptor is Schema.Descriptor for a text of Protobuf that ParseAs refuses, for example
-// because of an unknown option. It leaves out custom options, and leaves it to the client to resolve
-// the names of types.
+// UnlinkedDescriptor is Schema.Descriptor for a Protobuf text that ParseAs refuses, for example because of an unknown
+// option. It leaves out custom options, and leaves it to the client to resolve the names of types.
 func UnlinkedDescriptor(text string) (_ string, err error) {
 	defer refusePanic(&err)
 	if len(text) > MaxText || tooComplex(text) {

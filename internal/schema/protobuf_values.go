@@ -15,9 +15,8 @@ import (
 
 var errNoMessage = errors.New("the schema has no message")
 
-// For returns the schema for values that are one message of Protobuf, which is named with or
-// without its package. Without a name, the frame of a value says it, or it is the first one. Other
-// types of schemas ignore the name.
+// For returns the schema for values that are one Protobuf message, which is named with or without its package. Without
+// a name, the frame of a value says it, or it is the first one. Other types of schemas ignore the name.
 func (s *Schema) For(message string) (*Schema, error) {
 	p, ok := s.format.(*protoFile)
 	if ok && p.file.Messages().Len() == 0 {
@@ -64,7 +63,7 @@ func (p *protoFile) encode(b, value []byte) (_ []byte, err error) {
 	}
 	m := dynamicpb.NewMessage(of)
 	if err := (protojson.UnmarshalOptions{Resolver: anyTypes{p.types}, RecursionLimit: maxNesting}).Unmarshal(value, m); err != nil {
-		return nil, fmt.Errorf("it is no message %s: %w", of.FullName(), err)
+		return nil, fmt.Errorf("it is not a valid message %s: %w", of.FullName(), err)
 	}
 	var index []int
 	for ; of != nil; of, _ = of.Parent().(protoreflect.MessageDescriptor) {
@@ -95,7 +94,7 @@ func (p *protoFile) declared(in messageParent) (out []protoreflect.MessageDescri
 	return out
 }
 
-// message follows a path of places among messages. Without one it returns the first message.
+// message follows a path of message indexes. Without one it returns the first message.
 func (p *protoFile) message(index []int) (m protoreflect.MessageDescriptor) {
 	if p.chosen != nil {
 		return p.chosen

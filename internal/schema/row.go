@@ -16,7 +16,7 @@ func (s *Schema) EncodeRow(id uint32, row []byte) (_ []byte, err error) {
 	defer refusePanic(&err)
 	cells, err := parseTree(string(row))
 	if err != nil || !cells.is('{') {
-		return nil, errors.New("the row is no object of JSON")
+		return nil, errors.New("the row is not a JSON object")
 	}
 	typed := &tree{kind: '{'}
 	for i, column := range cells.keys {

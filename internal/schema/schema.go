@@ -1,6 +1,7 @@
-// Package schema knows the schemas of Avro, JSON Schema and Protobuf. It parses and prints them,
-// says whether one reads what another wrote, and converts their values to JSON and back. All of
-// that takes bounded time and memory, whatever the input is.
+// Package schema parses and prints Avro, JSON Schema and Protobuf schemas, checks their compatibility, and converts
+// their values to JSON and back. All of that takes bounded time and memory, whatever the input is.
+//
+// A frame is the prefix of Confluent's wire format: a zero byte, the schema id and, for Protobuf, the message indexes.
 package schema
 
 import (
@@ -19,8 +20,7 @@ const (
 	MaxText = 1 << 20
 	// maxValue bounds a value that is decoded. One byte of it can take a hundred in memory.
 	maxValue = 1 << 20
-	// maxParts bounds the records, fields and items of a decoded value of Avro, and maxJSON the
-	// bytes of any value's JSON.
+	// maxParts bounds the records, fields and items of a decoded Avro value, and maxJSON the bytes of any value's JSON.
 	maxParts, maxJSON = 2 * maxValue, 16 << 20
 	// Each element of a .proto file has the names of those around it in its own. So their depth and
 	// their length are bounded.
@@ -59,7 +59,7 @@ type Schema struct {
 type format interface {
 	print() (string, error)
 	printNormalized() (string, error)
-	// normal and essence return bytes that do not depend on orders without a meaning.
+	// normal and looseForm return the canonical forms that Normal and LooseHash hash.
 	normal() []byte
 	essence() []byte
 	// takes reports whether a field of the values may have v, which is a text or null.
@@ -74,8 +74,8 @@ type format interface {
 	encode(b, json []byte) ([]byte, error)
 }
 
-// Import is a schema that another one needs: a file that Protobuf imports by its name, a document
-// that a $ref names, or types of Avro.
+// Import is a schema that another one needs: a file that Protobuf imports by its name, a document that a $ref names, or
+// Avro types.
 type Import struct{ Name, Text string }
 
 // Guess returns the Type that a text seems to have. A text that is valid as both Avro and JSON
@@ -101,8 +101,8 @@ func Parse(text, message string, imports ...Import) (*Schema, error) {
 	return s.For(message)
 }
 
-// refusePanic is deferred around all work with a schema, because libraries trust what a client has
-// made.
+// refusePanic turns a panic into an error. It is deferred around all work with a schema, because the libraries may
+// panic on untrusted input.
 func refusePanic(err *error) {
 	if v := recover(); v != nil {
 		*err = fmt.Errorf("the schema is not valid: %v", v)
@@ -116,15 +116,15 @@ func (s *Schema) Print() (_ string, err error) {
 	return s.format.print()
 }
 
-// Normal returns a sum that schemas also share if they differ in an order without a meaning: that
-// of properties, aliases, imports, or Protobuf's fields.
+// Normal returns a hash of the schema that ignores insignificant ordering: that of properties, aliases, imports and
+// Protobuf fields.
 func (s *Schema) Normal() [sha256.Size]byte { return sha256.Sum256(s.format.normal()) }
 
-// Essence returns a sum that more spellings share than Normal. It ignores how numbers are written,
-// and the order of Protobuf's enums, oneofs and reservations.
+// LooseHash is like Normal, but also ignores how numbers are written, and the order of Protobuf's enums, oneofs and
+// reservations.
 func (s *Schema) Essence() [sha256.Size]byte { return sha256.Sum256(s.format.essence()) }
 
-// ResolvedEssence is Essence with the imported types of Avro written out.
+// ResolvedLooseHash is LooseHash with the imported Avro types written out.
 func (s *Schema) ResolvedEssence() [sha256.Size]byte {
 	if t, ok := s.format.(*avroType); ok {
 		return sha256.Sum256(avroPrinter{sorted: true, resolved: true}.printIn(style{byValue: true}, t))
@@ -138,7 +138,7 @@ func (s *Schema) PrintNormalized() (_ string, err error) {
 	return s.format.printNormalized()
 }
 
-// Resolved returns a schema of Avro with the imported types written out, and "" for others.
+// Resolved returns an Avro schema with the imported types written out, and "" for others.
 func (s *Schema) Resolved() string {
 	t, ok := s.format.(*avroType)
 	if !ok {
@@ -147,8 +147,8 @@ func (s *Schema) Resolved() string {
 	return string(avroPrinter{resolved: true}.print(t))
 }
 
-// Describes reports whether serializers may give the schema's values this name when they derive a
-// subject from it: the full name of a type of Avro or of a message, or the title of a JSON Schema.
+// Describes reports whether serializers may give the schema's values this name when they derive a subject from it: the
+// full name of an Avro type or of a message, or the title of a JSON Schema.
 func (s *Schema) Describes(record string) bool { return s.format.describes(record) }
 
 // Encode is the reverse of Decode. It returns the value in a frame with the schema's id.
@@ -162,14 +162,13 @@ func (s *Schema) Encode(id uint32, json []byte) (_ []byte, err error) {
 	return s.format.encode(binary.BigEndian.AppendUint32([]byte{0}, id), json)
 }
 
-// unsaid matches the comments and texts of a .proto file, whose braces count for nothing.
+// commentOrString matches the comments and string literals of a .proto file, whose braces are not syntax.
 var unsaid = regexp.MustCompile(`(?s)//[^\n]*|/\*.*?\*/|"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'`)
 
-// spacing matches what unsaid does, and spaces.
+// spacing matches what commentOrString does, and spaces.
 var spacing = regexp.MustCompile(unsaid.String() + `|\s+`)
 
-// Words returns a sum of a text, which need not be valid, without its comments and the spaces outside
-// its strings.
+// TokenHash returns a hash of a text, which need not be valid, without its comments and the spaces outside its strings.
 func Words(text string) [sha256.Size]byte {
 	return sha256.Sum256(spacing.ReplaceAllFunc([]byte(text), func(found []byte) []byte {
 		if found[0] == '"' || found[0] == '\'' {
@@ -251,13 +250,13 @@ func Frame(value []byte) (id uint32, rest []byte, ok bool) {
 	return binary.BigEndian.Uint32(value[1:]), value[5:], true
 }
 
-// messageIndex reads which message of a file of Protobuf a value is: the number of steps, and each
-// as the place among the messages there. A single 0 stands for the first message of the file.
+// messageIndex reads which message of a Protobuf file a value is: the number of steps, and each as the index among the
+// messages there. A single 0 stands for the first message of the file.
 func messageIndex(b []byte) (index []int, rest []byte, err error) {
 	next := func() int {
 		v, n := binary.Varint(b)
 		if n <= 0 || v < 0 || v > 1<<16 {
-			err = errors.New("the frame before the value is damaged")
+			err = errors.New("the wire-format prefix of the value is corrupt")
 			return 0
 		}
 		b = b[n:]

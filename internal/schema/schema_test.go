@@ -27,9 +27,11 @@ const order = `{"type":"record","name":"Order","namespace":"shop","fields":[
 	{"name":"raw","type":"bytes"}]}`
 
 var orderValue = map[string]any{"id": int64(9007199254740993), "sum": big.NewRat(1250, 100), "at": time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC),
-	"by": map[string]any{"name": "<ann>", "boss": map[string]any{"name": "bob", "boss": nil}}, "tags": map[string]any{"b": int32(2), "a": int32(1)}, "state": "PAID", "raw": []byte{0, 255}}
+	"by":   map[string]any{"name": "<ann>", "boss": map[string]any{"name": "bob", "boss": nil}},
+	"tags": map[string]any{"b": int32(2), "a": int32(1)}, "state": "PAID", "raw": []byte{0, 255}}
 
-const orderJSON = `{"id":9007199254740993,"sum":12.50,"at":"2026-01-31T12:00:00Z","by":{"name":"<ann>","boss":{"name":"bob","boss":null}},"tags":{"a":1,"b":2},"state":"PAID","raw":"AP8="}`
+const orderJSON = `{"id":9007199254740993,"sum":12.50,"at":"2026-01-31T12:00:00Z",` +
+	`"by":{"name":"<ann>","boss":{"name":"bob","boss":null}},"tags":{"a":1,"b":2},"state":"PAID","raw":"AP8="}`
 
 func parsed(t *testing.T, text, message string, imports ...Import) *Schema {
 	t.Helper()
@@ -68,7 +70,8 @@ func TestAvroValuesAsJSON(t *testing.T) {
 		out, err := s.Decode(value)
 		wantJSON(t, what, orderJSON, out, err)
 	}
-	for what, value := range map[string][]byte{"too long": make([]byte, maxValue+1), "cut": plain[:len(plain)-1], "with a byte more": append(bytes.Clone(plain), 0), "empty": {}, "text": []byte("hello")} {
+	for what, value := range map[string][]byte{"too long": make([]byte, maxValue+1), "cut": plain[:len(plain)-1],
+		"with a byte more": append(bytes.Clone(plain), 0), "empty": {}, "text": []byte("hello")} {
 		if out, err := s.Decode(value); err == nil {
 			t.Errorf("a value that is %s is %s", what, out)
 		}
@@ -95,7 +98,8 @@ func TestAvroValuesAsJSON(t *testing.T) {
 
 // Schemas may need types of others, which come first.
 func TestAvroTypesOfOtherSchemas(t *testing.T) {
-	s := parsed(t, `{"type":"record","name":"Order","fields":[{"name":"by","type":"shop.Person"}]}`, "", Import{"person", `{"type":"record","name":"Person","namespace":"shop","fields":[{"name":"name","type":"string"}]}`})
+	s := parsed(t, `{"type":"record","name":"Order","fields":[{"name":"by","type":"shop.Person"}]}`, "",
+		Import{"person", `{"type":"record","name":"Person","namespace":"shop","fields":[{"name":"name","type":"string"}]}`})
 	out, err := s.Decode([]byte("\x06ann"))
 	wantJSON(t, "with an import", `{"by":{"name":"ann"}}`, out, err)
 }
@@ -129,7 +133,8 @@ func TestProtobufValuesAsJSON(t *testing.T) {
 		wantJSON(t, what, c.want, out, err)
 	}
 	s := parsed(t, orders, "")
-	for what, value := range map[string][]byte{"text": []byte("hello"), "another message": text(nil, 9, "x"), "a frame with no such message": {0, 0, 0, 0, 17, 2, 80, 8, 1}, "a damaged frame": {0, 0, 0, 0, 17, 3}} {
+	for what, value := range map[string][]byte{"text": []byte("hello"), "another message": text(nil, 9, "x"),
+		"a frame with no such message": {0, 0, 0, 0, 17, 2, 80, 8, 1}, "a damaged frame": {0, 0, 0, 0, 17, 3}} {
 		if out, err := s.Decode(value); err == nil {
 			t.Errorf("%s is %s", what, out)
 		}
@@ -144,7 +149,7 @@ func TestSchemasThatCannotBeRead(t *testing.T) {
 		"has no message":              {`syntax = "proto3";`, ""},
 		"syntax error":                {"hello world", ""},
 		"unknown":                     {`{"type":"record","name":"R","fields":[{"name":"a","type":"Missing"}]}`, ""},
-		"are taken":                   {strings.Repeat("x", MaxText+1), ""},
+		"the limit is":                {strings.Repeat("x", MaxText+1), ""},
 		"is nested deeper":            {`syntax = "proto3";` + strings.Repeat("message M { // }\n /* } */ option (x) = '}\\'}';", 17) + strings.Repeat("}", 17), ""},
 		"or has names with":           {`syntax = "proto3"; message ` + strings.Repeat("M", 201) + ` {}`, ""},
 	} {

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// maxTreeDepth bounds the levels of JSON. A nested record of Avro takes three or four.
+// maxTreeDepth bounds the levels of JSON. A nested Avro record takes three or four.
 const maxTreeDepth = 4 * maxNesting
 
 // tree is JSON that keeps the order of keys and the digits of numbers. nil is a missing value.
@@ -46,7 +46,7 @@ func (t *tree) str(key string) string {
 	return ""
 }
 
-// set adds a key unless v is nil. A repeated key keeps its first place and its last value.
+// set adds a key unless v is nil. A repeated key keeps its first position and its last value.
 func (t *tree) set(key string, v *tree) {
 	if v == nil {
 		return
@@ -141,8 +141,8 @@ func (r *treeReader) value(depth int) (*tree, error) {
 	return t, nil
 }
 
-// style says how a tree is written: with sorted keys, and with fractions as Java writes a double.
-// With byValue, equal numbers are written alike, in a form that is only for sums.
+// style says how a tree is written: with sorted keys, and with fractions as Java writes a double. With byValue, equal
+// numbers are written alike, in a form that is only for hashing.
 type style struct{ sorted, doubles, byValue bool }
 
 // append appends the JSON without spaces.

@@ -23,7 +23,8 @@ func TestValuesOfCommonRegistrySchemas(t *testing.T) {
 		{"zero values of Protobuf", proto3 + `enum S{OPEN=0;PAID=1;} message M{int32 id=1; bool paid=2; S state=3;}`, "\x00\x08\x07", `"paid":false,"state":"OPEN"`},
 		{"google/type", proto3 + `import "google/type/money.proto"; message M{google.type.Money sum=1;}`, "\x00\x0a\x05\x0a\x03EUR", `"EUR"`},
 		{"confluent/meta", proto3 + `import "confluent/meta.proto"; message M{int32 id=1 [(confluent.field_meta)={doc:"x"}];}`, "\x00\x08\x07", `"id":7`},
-		{"Any with an imported type", proto3 + `import "google/protobuf/any.proto"; import "google/protobuf/wrappers.proto"; message M{int32 id=1; google.protobuf.Any a=2;}`,
+		{"Any with an imported type", proto3 + `import "google/protobuf/any.proto"; import "google/protobuf/wrappers.proto"; ` +
+			`message M{int32 id=1; google.protobuf.Any a=2;}`,
 			"\x00\x08\x07" + string(embedded(2, anyOf("type.googleapis.com/google.protobuf.StringValue", embedded(1, []byte("x"))))), `"id":7`},
 		{"JSON Schema", `{"$schema":"http://json-schema.org/draft-07/schema#","type":"object","properties":{"id":{"type":"integer"}}}`, `{"id":7}`, `"id":7`},
 		{"Avro default of another type", record("a", `{"name":"s","type":"string","default":null}`), "\x02x", `"s":"x"`},

@@ -23,7 +23,10 @@ func (s tiered) lose(keys ...string) {
 }
 
 func (s tiered) trim(before int64) {
-	s.ask(&kmsg.DeleteRecordsRequest{TimeoutMillis: 1000, Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: before}}}}}, 2)
+	s.ask(&kmsg.DeleteRecordsRequest{
+		TimeoutMillis: 1000,
+		Topics:        []kmsg.DeleteRecordsRequestTopic{{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: before}}}},
+	}, 2)
 }
 
 // backUp makes the cluster's first backup.

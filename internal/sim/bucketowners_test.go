@@ -152,7 +152,9 @@ func TestAnHeirKeepsTheScheduledBackupsThatItFinds(t *testing.T) {
 	c := s.heir(source.Name)
 	c.Run(35*time.Second, nil)
 	all, err := objformat.DescribeBackups(t.Context(), c.Config.Store)
-	if len(withoutNewestState(all)) != 2 || !slices.ContainsFunc(all, func(b objformat.Backup) bool { return b.ID() == source.ID() && strings.Contains(b.Note, "take-over") }) {
+	if len(withoutNewestState(all)) != 2 || !slices.ContainsFunc(all, func(b objformat.Backup) bool {
+		return b.ID() == source.ID() && strings.Contains(b.Note, "take-over")
+	}) {
 		t.Errorf("%+v (%v)", all, err)
 	}
 }

@@ -66,7 +66,7 @@ type Total struct {
 	Missing []string
 }
 
-// Sound returns whether the campaign has tested all required cases, without a violation.
+// Passed returns whether the campaign has tested all required cases, without a violation.
 func (t Total) Sound() bool { return t.Runs > 0 && t.Violations == 0 && len(t.Missing) == 0 }
 
 // options returns the options of the i-th run.

@@ -44,9 +44,9 @@ func Command() *cobra.Command {
 		Use:   "sim",
 		Short: "Test this build by simulating clusters under random faults, each repeatable from its seed",
 		Long: `sim runs clusters of this build's code on simulated machines: disks lose power, networks lose messages, clocks jump. Each seed
-is one simulated cluster. At its end, sim compares the promises to clients with the replicas' contents.
+is one simulated cluster. At its end, sim checks Chronik's guarantees against the replicas' contents.
 
-The exit code is 0 only if no promise was broken. A note says if many seeds have not drawn some kind of fault.`,
+The exit code is 0 only if no guarantee was violated. A note says if a large run did not cover some kind of fault.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.worker {
@@ -76,14 +76,16 @@ The exit code is 0 only if no promise was broken. A note says if many seeds have
 	f.Uint64Var(&o.seed, "seed", 0, "run this one seed")
 	f.StringVar(&o.faults, "faults", "", "with --seed: inject only these faults, by number, for example 3,17, or none")
 	f.BoolVar(&o.bench, "bench", false, "measure how much faster than real time three nodes with eight partitions are simulated")
-	f.BoolVar(&o.power, "power", false, "cut the power of whole clusters again and again, under load, in recovery and in elections; no acknowledged record may be lost")
+	f.BoolVar(&o.power, "power", false, "cut the power of whole clusters repeatedly, under load, "+
+		"in recovery and in elections; no acknowledged record may be lost")
 	f.BoolVar(&o.brief, "brief", false, "run each cluster for a fifth of the time; this takes half as long and finds less")
-	f.BoolVar(&o.recovers, "recover", false, "lose majorities and recover the clusters; no acknowledged record that a survivor holds may be lost")
+	f.BoolVar(&o.recovers, "recover", false, "cause quorum loss and recover the clusters; no acknowledged record that a survivor holds may be lost")
 	f.BoolVar(&o.links, "links", false, "copy and promote the topics of a scripted source; each mirror must equal its source, or stop")
-	f.BoolVar(&o.sick, "sick", false, "make nodes slow or half connected; clients must soon be served at full speed, and no sound node may count as sick")
+	f.BoolVar(&o.sick, "sick", false, "make nodes slow or partially connected; client latency must soon recover, and no healthy node may be reported as degraded")
 	cmd.MarkFlagsMutuallyExclusive("recover", "power", "links", "sick")
 	f.IntVar(&o.cuts, "cuts", 0, "with --power: stop after this many power cuts that followed an acknowledged write; 0 runs all seeds")
-	f.BoolVar(&o.allFaults, "require-all-faults", false, fmt.Sprintf("fail if %d or more seeds (%d with --power) have not drawn every kind of fault and event", enoughSeeds, enoughStorms))
+	f.BoolVar(&o.allFaults, "require-all-faults", false,
+		fmt.Sprintf("fail if %d or more seeds (%d with --power) have not covered every kind of fault and event", enoughSeeds, enoughStorms))
 	f.IntVar(&o.jobs, "jobs", runtime.GOMAXPROCS(0), "the number of seeds to run at a time, each in its own process")
 	f.BoolVar(&o.worker, "worker", false, "run the seeds that standard input names")
 	_ = f.MarkHidden("worker")
@@ -145,7 +147,8 @@ func simMany(o simOptions, out io.Writer) error {
 	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer cancel()
 	t := Campaign{
-		From: o.from, Seeds: o.seeds, For: time.Duration(o.minutes * float64(time.Minute)), Out: out, Stop: ctx.Done(), Power: o.power, Cuts: o.cuts, Brief: o.brief, Recover: o.recovers, Links: o.links, Sick: o.sick,
+		From: o.from, Seeds: o.seeds, For: time.Duration(o.minutes * float64(time.Minute)), Out: out,
+		Stop: ctx.Done(), Power: o.power, Cuts: o.cuts, Brief: o.brief, Recover: o.recovers, Links: o.links, Sick: o.sick,
 		Jobs: o.jobs, Worker: func() *exec.Cmd {
 			cmd := exec.Command(exe, "sim", "--worker")
 			cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
@@ -156,7 +159,7 @@ func simMany(o simOptions, out io.Writer) error {
 	return verdict(o, t, out)
 }
 
-// verdict returns the error with which a campaign ends, or nil.
+// campaignError returns the error with which a campaign ends, or nil.
 func verdict(o simOptions, t Total, out io.Writer) error {
 	switch {
 	case t.Violations > 0:

@@ -1,11 +1,12 @@
-// Package sim tests whole clusters of one to seven nodes under faults, in one thread. The nodes run
-// the real write-ahead log, Raft service, partitions, segments, controller, broker and group
-// coordinator, on simulated disks, a simulated network and simulated time. A seed decides
-// everything that is left to chance, so that the same seed gives the same run, to the last message.
+// Package sim is a deterministic simulator. It tests clusters of one to seven nodes under faults, in
+// one thread. The nodes run the real write-ahead log, Raft service, partitions, segments, controller,
+// broker and group coordinator, on simulated disks, a simulated network and simulated time. A seed
+// decides everything that is left to chance, so that the same seed gives the same run, to the last
+// message.
 //
 // In a run, clients produce, fetch and delete while power fails, processes are killed, links break
-// and disks stall. Then all faults end, and the answers to the clients are compared with the
-// replicas' contents. The letters are those of docs/reliability.md: every acknowledged record is
+// and disks stall. Then all faults end, and the responses to the clients are compared with the
+// replicas' contents. The guarantees are labeled as in docs/reliability.md: every acknowledged record is
 // readable at its offset (L), each offset has one value on every replica and high watermarks never
 // go back (O), idempotent producers write no duplicates (X), the cluster makes progress after the
 // faults (V), and no replica is fenced (R).
@@ -17,7 +18,7 @@
 //
 //	engine   machines, network and time, and the scheduler that runs nodes on them
 //	checks   the model of a run, and its invariants
-//	clients  producers, consumers, members of groups and administrators, over Kafka's requests
+//	clients  producers, consumers, group members and administrators, over the Kafka protocol
 //	faults   the faults and their schedule
 //
 // Only engine stands on its own. The others share their state: a Nemesis embeds the Load of

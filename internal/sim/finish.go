@@ -48,7 +48,7 @@ func (w *world) finish() {
 		w.tiers.settle()
 	}
 	if w.BitsFlipped() {
-		// Every disk is read completely once more, so that all damage is found.
+		// Every disk is read completely once more, so that all corruption is found.
 		w.Run(2*w.set.scrub+5*time.Second, nil)
 	}
 	w.untilEqual()

@@ -10,7 +10,10 @@ import (
 )
 
 func readingACL(topic, user, host string, p auth.Permission) auth.ACL {
-	return auth.ACL{Resource: auth.Resource{Type: auth.Topic, Name: topic, Pattern: auth.Literal}, Principal: auth.User(user), Host: host, Operation: auth.Read, Permission: p}
+	return auth.ACL{
+		Resource: auth.Resource{Type: auth.Topic, Name: topic, Pattern: auth.Literal}, Principal: auth.User(user),
+		Host: host, Operation: auth.Read, Permission: p,
+	}
 }
 
 func TestNoMirrorIsCreatedWithoutItsDenials(t *testing.T) {
@@ -39,7 +42,7 @@ func TestALinkGrantsNoTopicThatOnlySharesItsName(t *testing.T) {
 		l.Sleep(3 * linkLimits.TopicsEvery)
 		got := l.w.LatestImage().ACLs.List(auth.Everything)
 		l.require(len(got) == 1 && got[0] == l.source.ACLs[1], "the ACLs are %v", got)
-		l.awaitStatus("is no mirror of this link")
+		l.awaitStatus("is not a mirror of this link")
 	})
 }
 

@@ -38,7 +38,10 @@ type linked struct {
 }
 
 // linkLimits are a fifth of a server's, or less.
-var linkLimits = link.Limits{Tick: 200 * ms, OffsetsEvery: 500 * ms, TopicsEvery: time.Second, Timeout: 500 * ms, PromotionTimeout: 5 * time.Second, Patience: 8 * time.Second}
+var linkLimits = link.Limits{
+	Tick: 200 * ms, OffsetsEvery: 500 * ms, TopicsEvery: time.Second, Timeout: 500 * ms,
+	PromotionTimeout: 5 * time.Second, Patience: 8 * time.Second,
+}
 
 // playLinked runs a script on a cluster that has no other clients.
 func playLinked(o Options, script func(*linked), changes ...func(*engine.Config)) (res Result) {
@@ -211,7 +214,12 @@ func (l *linked) produce(name string, index int32, want int16) (offset int64) {
 	b := record.NewBuilder()
 	b.ProducerID, b.ProducerEpoch, b.BaseSequence = source.Idempotent, 0, 0
 	batch, _ := b.Add(l.w.Clock.Now().UnixMilli(), []byte("new"), []byte("new")).Build()
-	req := &kmsg.ProduceRequest{Version: 9, Acks: -1, TimeoutMillis: 1000, Topics: []kmsg.ProduceRequestTopic{{Topic: name, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: index, Records: batch}}}}}
+	req := &kmsg.ProduceRequest{
+		Version: 9, Acks: -1, TimeoutMillis: 1000,
+		Topics: []kmsg.ProduceRequestTopic{
+			{Topic: name, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: index, Records: batch}}},
+		},
+	}
 	askAny(l, req, func(resp *kmsg.ProduceResponse) error {
 		p := resp.Topics[0].Partitions[0]
 		if offset = p.BaseOffset; p.ErrorCode != want {
@@ -226,7 +234,12 @@ func (l *linked) produce(name string, index int32, want int16) (offset int64) {
 func (l *linked) commit(id, name string, offset int64) {
 	find := &kmsg.FindCoordinatorRequest{CoordinatorKey: id} // This creates the topic of groups.
 	askAny(l, find, func(resp *kmsg.FindCoordinatorResponse) error { return kerr.ErrorForCode(resp.ErrorCode) })
-	req := &kmsg.OffsetCommitRequest{Version: 8, Group: id, Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{{Topic: name, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset, LeaderEpoch: -1}}}}}
+	req := &kmsg.OffsetCommitRequest{
+		Version: 8, Group: id, Generation: -1,
+		Topics: []kmsg.OffsetCommitRequestTopic{
+			{Topic: name, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset, LeaderEpoch: -1}}},
+		},
+	}
 	askAny(l, req, func(resp *kmsg.OffsetCommitResponse) error {
 		return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
 	})
@@ -248,7 +261,10 @@ func (l *linked) committed(id, name string, index int32) (o kmsg.OffsetFetchResp
 func (l *linked) readMirror(p *partition.Partition, end int64, committed bool) map[int64]source.Record {
 	got := map[int64]source.Record{}
 	for at := p.LogStart(); at < end; {
-		res, err := p.Fetch(partition.FetchRequest{Offset: at, MaxBytes: l.Rand.IntN(8 << 10), CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Committed: committed, Follower: true})
+		res, err := p.Fetch(partition.FetchRequest{
+			Offset: at, MaxBytes: l.Rand.IntN(8 << 10), CurrentLeaderEpoch: -1, LastFetchedEpoch: -1,
+			Committed: committed, Follower: true,
+		})
 		l.require(err == nil && len(res.Records) > 0, "%s-%d has nothing at offset %d: %v", p.Topic(), p.Index(), at, err)
 		from, aborting := at, map[int64]bool{}
 		slices.SortFunc(res.Aborted, func(a, b segment.AbortedTxn) int { return cmp.Compare(a.First, b.First) })
@@ -292,6 +308,7 @@ func (l *linked) compare(p *partition.Partition, from *source.Partition, end int
 				l.w.Counts["mirrored records compared"]++
 			}
 		}
-		l.require(len(got) == 0, "%s-%d has records that its source does not show (committed: %v): %v", p.Topic(), p.Index(), committed, slices.Sorted(maps.Keys(got)))
+		l.require(len(got) == 0, "%s-%d has records that its source does not show (committed: %v): %v",
+			p.Topic(), p.Index(), committed, slices.Sorted(maps.Keys(got)))
 	}
 }

@@ -19,7 +19,7 @@ var mustHappenWithLinks = []string{
 	"results found after a failover", "jobs repeated after a failover", "results in mirrors that were passed over",
 }
 
-// standbyEvery divides the seeds that play a standby.
+// Seeds that are multiples of standbyEvery run the standby script.
 const standbyEvery = 3
 
 // linkScript returns a seed's script for Options.Links.
@@ -34,7 +34,7 @@ func linkScript(seed uint64) func(*linked) {
 // compacted topic, and promotes them.
 type move struct {
 	*linked
-	// topics are those of which the mirrors are copies, even after the source has lost them.
+	// topics are the source topics of the mirrors. They stay here even after the source has lost them.
 	topics map[string]*source.Topic
 	spoilt string // the topic whose source has contradicted its mirror
 }
@@ -149,7 +149,7 @@ func (m *move) heal() {
 	}
 }
 
-// spoil may let the source contradict a mirror. It returns what the status must say then.
+// spoil may make the source diverge from a mirror. It returns what the link's status must say then.
 func (m *move) spoil() (failure string) {
 	name := engine.Pick(m.Rand, movedTopics...)
 	switch m.Rand.IntN(5) {
@@ -189,7 +189,8 @@ func (m *move) check(name string) {
 		got := m.committed("shop", name, index)
 		want, has := m.source.Groups["shop"][record.TopicPartition{Topic: name, Partition: index}]
 		exact := !has && got.Offset == -1 || got.Offset == want && *got.Metadata == fmt.Sprint("at ", want)
-		m.require(got.LeaderEpoch == -1 && (how.Forced || exact) && (got.Offset < end || got.Offset == end+how.Skip), "the group has %+v in %s after %+v, and %d at the source", got, name, how, want)
+		m.require(got.LeaderEpoch == -1 && (how.Forced || exact) && (got.Offset < end || got.Offset == end+how.Skip),
+			"the group has %+v in %s after %+v, and %d at the source", got, name, how, want)
 	}
 	if name == "plain" && how.Ends[0] > 1 {
 		m.require(m.committed("early", name, 0).Offset == 1, "the link has overwritten a group that had moved")

@@ -81,7 +81,7 @@ func TestAMirrorStopsAndSaysWhy(t *testing.T) {
 		"out of order": func(_ *linked, p *source.Partition) {
 			p.Append(record.NewBuilder().AddAt(1, 1, nil, nil).AddAt(1, 1, nil, nil))
 		},
-		"no transaction marker": func(_ *linked, p *source.Partition) {
+		"not a transaction marker": func(_ *linked, p *source.Partition) {
 			p.Append((&record.Builder{Control: true}).AddAt(0, 1, []byte{0, 0, 0, 9}, make([]byte, 6)))
 		},
 	} {
@@ -139,7 +139,7 @@ func TestAPromotionWaitsForTheLastRecordsAndOffsets(t *testing.T) {
 func TestAPromotionNamesAProducerThatGoesOn(t *testing.T) {
 	mirrored(t, "delete", func(l *linked, p *source.Partition) {
 		l.execute(adminapi.LinkCommand{Verb: "delete"}, "still has the mirrors [t]")
-		l.execute(adminapi.LinkCommand{Verb: "promote", Topics: []string{"x"}}, "is no mirror")
+		l.execute(adminapi.LinkCommand{Verb: "promote", Topics: []string{"x"}}, "is not a mirror")
 		l.execute(adminapi.LinkCommand{Verb: "promote", All: true}, "")
 		for range 20 {
 			writeBatches(p, 1)
@@ -213,7 +213,10 @@ func TestVerifyFindsADifferentRecord(t *testing.T) {
 
 func TestALinkCopiesAllDenialsOrNothingAndRemovesOnlyItsOwnACLs(t *testing.T) {
 	acl := func(user, host string, p auth.Permission) auth.ACL {
-		return auth.ACL{Resource: auth.Resource{Type: auth.Topic, Name: "t", Pattern: auth.Literal}, Principal: auth.User(user), Host: host, Operation: auth.Read, Permission: p}
+		return auth.ACL{
+			Resource: auth.Resource{Type: auth.Topic, Name: "t", Pattern: auth.Literal}, Principal: auth.User(user),
+			Host: host, Operation: auth.Read, Permission: p,
+		}
 	}
 	ann, bob, eve := acl("ann", "*", auth.Allow), acl("bob", "*", auth.Allow), acl("eve", "10.0.0.0/8", auth.Deny)
 	mirrored(t, "delete", func(l *linked, _ *source.Partition) {

@@ -116,7 +116,10 @@ func TestSkippedOffsetsAreNoCompactionToAnAdoptedTopic(t *testing.T) {
 	var see tap
 	mirrored(t, "compact", func(l *linked, p *source.Partition) {
 		l.promote("t", false, 0)
-		theirs := metadata.Mirror{Cluster: l.w.LatestImage().ClusterID, Topic: l.topic("t").ID, Stage: metadata.Promoted, Ends: []int64{p.End}, Forced: true, Skip: 1e8, PromotedAt: 1}
+		theirs := metadata.Mirror{
+			Cluster: l.w.LatestImage().ClusterID, Topic: l.topic("t").ID, Stage: metadata.Promoted,
+			Ends: []int64{p.End}, Forced: true, Skip: 1e8, PromotedAt: 1,
+		}
 		see = func(_ tapped, req kmsg.Request) (kmsg.Response, error) {
 			if req.Key() != kmsg.DescribeCluster.Int16() {
 				return nil, nil

@@ -92,7 +92,8 @@ func (c faultyMove) run(t *testing.T, victim int32, fault string) {
 			if !slices.Contains(nodes, n.ID) {
 				return have != nil
 			}
-			return have == nil || m.raft(n.ID, "t") == nil || m.raft(n.ID, "t").Fenced() || len(have.Damage()) > 0 || have.HighWatermark() < 8 || c.to == nil && n.ID == 3
+			return have == nil || m.raft(n.ID, "t") == nil || m.raft(n.ID, "t").Fenced() ||
+				len(have.Damage()) > 0 || have.HighWatermark() < 8 || c.to == nil && n.ID == 3
 		})
 	})
 	m.must(m.failure())

@@ -111,7 +111,7 @@ func (s *settings) tunePartitions(c *partition.ManagerConfig) {
 			tc.Segment.RetentionBytes = -1 // as in a server, which does the same to __consumer_offsets
 		}
 		if topic == checks.LetterTopic || topic == checks.JobsTopic {
-			tc.Segment.RetentionBytes = -1 // all letters and jobs are checked in the end
+			tc.Segment.RetentionBytes = -1 // all dead-letter records and jobs are checked in the end
 		}
 		tc.Compaction.MinDirtyRatio, tc.Compaction.DeleteRetention = s.dirtyRatio, s.tombstones
 		return tc

@@ -70,10 +70,10 @@ func (w *world) Logged(p *engine.Process, line *engine.LogLine) {
 		if who, _ := line.Attr("principal"); who.String() == string(auth.Anonymous) {
 			w.Fail("node %d refuses something to a client that may do everything: %s", p.Node.ID, line)
 		}
-	case "partitions move by themselves":
+	case "reassigning partitions automatically":
 		goal, _ := line.Attr("goal")
 		w.Counts["partitions moved to "+goal.String()]++
-	case "leaderships go back to the preferred leaders":
+	case "transferring leadership to the preferred leaders":
 		w.Counts["leaderships given back"]++
 	case "transactional ids loaded":
 		if ids, _ := line.Attr("ids"); ids.Int64() > 0 {
@@ -91,13 +91,13 @@ func (w *world) Logged(p *engine.Process, line *engine.LogLine) {
 		if removed, _ := line.Attr("removed"); removed.Int64() > 0 {
 			w.Counts["logs compacted"]++
 		}
-	case "records are damaged on this node: they are not served from here, and fetched again from another replica":
+	case "records are corrupt on this node: refetching them from another replica instead of serving them":
 		w.Counts["damage found"]++
 		w.snapshotNoted(p)
 	case "catching up by delta":
 		w.Counts["delta begun"]++
 		w.snapshotNoted(p)
-	case "catching up whole":
+	case "catching up by full copy":
 		w.Counts["full copy begun"]++
 		w.snapshotNoted(p)
 	case "snapshot installed":

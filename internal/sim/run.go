@@ -39,7 +39,8 @@ type Options struct {
 	Recover bool
 	// Links copies and promotes the topics of a scripted source, in place of all other clients.
 	Links bool
-	// Sick makes nodes slow or half connected, in place of all other faults, and checks the clients' speed.
+	// Sick injects a gray failure (slow or partially connected nodes) instead of all other faults, and
+	// checks client latency.
 	Sick bool
 }
 
@@ -56,9 +57,9 @@ type Result struct {
 	Operations int
 	// Acknowledged is how many batches were acknowledged.
 	Acknowledged int
-	// Plan describes the planned faults. Options.Only refers to them by their place.
+	// Plan describes the planned faults. Options.Only refers to them by index.
 	Plan []string
-	// Violation describes the broken promise, and is empty if there is none.
+	// Violation describes the violated guarantee, and is empty if there is none.
 	Violation string
 	// Hollow is true if the run has failed only because it has not tested anything.
 	Hollow bool
@@ -116,7 +117,7 @@ func Run(o Options) (res Result) {
 	return res
 }
 
-// checkWorth fails a run that has not tested anything.
+// checkNotVacuous fails a run that has not tested anything.
 func (w *world) checkWorth() {
 	if w.Failed != nil {
 		return

@@ -202,7 +202,8 @@ func (s *scenario) command(d *datadriven.TestData) (string, error) {
 		return c.Put(node(d, 0), arg(d, 1), records...)
 	case "fill-keys":
 		for i := range option(d, "count", 1) {
-			if out, err := c.Put(node(d, 0), arg(d, 1), fmt.Sprintf("z%d=%s", i%2, strings.Repeat("x", option(d, "bytes", 100)))); err != nil || !strings.HasPrefix(out, "offset") {
+			if out, err := c.Put(node(d, 0), arg(d, 1),
+				fmt.Sprintf("z%d=%s", i%2, strings.Repeat("x", option(d, "bytes", 100)))); err != nil || !strings.HasPrefix(out, "offset") {
 				return out, err
 			}
 		}

@@ -18,7 +18,7 @@ import (
 type settings struct {
 	nodes  int
 	topics []int // partitions of each topic that stays
-	// compacted is the cleanup.policy of each topic that stays, "" for delete. The next fields are
+	// compacted is the cleanup.policy of each permanent topic, "" for delete. The next fields are
 	// about those that are compacted.
 	compacted    []string
 	keys         int           // of each of their partitions

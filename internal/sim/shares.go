@@ -9,7 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/clients"
 )
 
-// firstShareSeed is the lowest seed that may have a share or streams group. Planted bugs of other
+// firstShareSeed is the lowest seed that may have a share or streams group. Mutants of other
 // areas (test/mutants) depend on the exact runs of the seeds below it.
 const firstShareSeed = 18
 
@@ -32,7 +32,7 @@ func hasJobs(o Options) bool {
 	return isTiered(o) && o.Seed >= firstJobSeed && (o.Seed < firstTieredSeed+tieredSeeds || o.Seed%8 == 0)
 }
 
-// startJobs is startShares with a second group, which gets its jobs by key and time.
+// startJobs is like startShares, but adds a second group with per-key ordering and delayed delivery.
 func (w *world) startJobs(r *rand.Rand) {
 	w.startShares(r)
 	w.jobs = clients.NewJobLoad(w.Load, r)

@@ -11,16 +11,16 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/faults"
 )
 
-// A run with Options.Sick has the timing of a server, and one of faults.Ailments. Timed clients check
-// the speed, beside the usual ones, which check that nothing is lost.
+// A run with Options.Sick uses production timeouts, and injects one of faults.GrayFailures. Timed
+// clients check latency, while the usual clients check that nothing is lost.
 const (
-	// hiddenWithin is the promise: from then on, no task of a client takes longer than soundTask.
+	// mitigatedWithin is the guarantee: after this time, no client task takes longer than maxTaskLatency.
 	hiddenWithin = 10 * time.Second
 	soundTask    = 140 * ms
-	// promptRecord bounds the time of every record with a prompt ailment.
+	// promptRecord bounds the latency of every record if GrayFailure.Prompt is set.
 	promptRecord = 5 * time.Second
 	ailmentLasts = hiddenWithin + 4*time.Second
-	// returnsWithin bounds the time from an ailment's end until the node leads its partitions again.
+	// returnsWithin bounds the time from a failure's end until the node leads its partitions again.
 	returnsWithin = 75 * time.Second
 )
 
@@ -41,7 +41,7 @@ func newSickWorld(o Options) *world {
 	return w
 }
 
-// sickRun is the state of such a run.
+// grayFailureRun is the state of a run with Options.Sick.
 type sickRun struct {
 	*world
 	ailment faults.Ailment
@@ -49,7 +49,7 @@ type sickRun struct {
 	timed   *clients.TimedLoad
 }
 
-// playSickness takes the place of the time with faults.
+// playGrayFailure replaces the usual fault injection phase.
 func (w *world) playSickness() {
 	s := sickRun{world: w, ailment: faults.Ailments[w.Seed%uint64(len(faults.Ailments))]}
 	if s.patient = engine.Pick(w.Rand, w.Nodes...); s.ailment.Name == faults.OneLinkDown {
@@ -104,7 +104,7 @@ func (s *sickRun) startTimed() {
 	s.timed = s.StartTimed(partitions, engine.Pick(s.Rand, s.others()...).ID)
 }
 
-// blamesAnother fails the run if any node counts as sick that should not.
+// checkNoFalsePositive fails the run if any node is wrongly reported as degraded.
 func (s *sickRun) blamesAnother() bool {
 	for _, n := range s.Nodes {
 		for _, f := range n.Process.Core.Health().Sick {
@@ -139,7 +139,7 @@ func (s *sickRun) checkNothingMoves() {
 	}
 }
 
-// led returns the topics of the Raft groups that the patient leads.
+// led returns the topics of the Raft groups that the target node leads.
 func (s *sickRun) led() (topics []string) {
 	for _, r := range s.patient.Process.Core.RaftGroups().Replicas() {
 		if r.IsLeader() {
@@ -167,7 +167,7 @@ func (s *sickRun) checkVerdict() {
 	}
 }
 
-// checkTimings checks the speed of all tasks since the ailment began.
+// checkTimings checks the latency of all tasks since the failure began.
 func (s *sickRun) checkTimings(began time.Time) {
 	hidden := began.Add(hiddenWithin)
 	for _, t := range s.timed.Timings {

@@ -33,7 +33,7 @@ func newPatientTrial(t *testing.T) trial {
 	return s
 }
 
-// afflict gives node 3 an ailment for good, and waits until it must be hidden.
+// afflict gives node 3 a permanent gray failure, and waits until it must be mitigated.
 func (s trial) afflict(name string) {
 	i := slices.IndexFunc(faults.Ailments, func(a faults.Ailment) bool { return a.Name == name })
 	faults.Ailments[i].Begin(s.w.Cluster, s.w.Nodes[2], s.w.Clock.Now().Add(10*time.Minute))

@@ -27,7 +27,8 @@ type standby struct {
 	done map[string][]finishedWork
 }
 
-// finishedWork is the jobs before an offset that earlier work has left, with their result.
+// finishedWork describes the jobs that a group has finished in one step, up to an offset, and their
+// result.
 type finishedWork struct {
 	upTo   int64
 	topic  string
@@ -111,7 +112,7 @@ func (s *standby) finish(id, topic string, index int) {
 	}
 }
 
-// finished returns a group's position at the source.
+// finished returns a group's committed offset at the source.
 func (s *standby) finished(id string) int64 {
 	if n := len(s.done[id]); n > 0 {
 		return s.done[id][n-1].upTo
@@ -119,7 +120,7 @@ func (s *standby) finished(id string) int64 {
 	return 0
 }
 
-// position returns a group's position in the cluster.
+// position returns a group's committed offset in the cluster, or a share group's start offset.
 func (s *standby) position(id string) int64 {
 	if id == queueGroup {
 		return s.shareStart(id, "jobs")

@@ -43,7 +43,7 @@ func TestPositionsPassAStuckMirrorAndNameIt(t *testing.T) {
 		l.awaitValue("the position", 3, position)
 		p.Write(1)
 		l.source.Commit("shop", "t", 0, 5)
-		l.awaitStatus("wait for the records or open transactions of [t]")
+		l.awaitStatus("waiting for the records or open transactions of [t]")
 		l.require(position() == 3, "the position has not waited")
 		l.awaitValue("the position", 5, position)
 		l.source.Commit("shop", "t", 0, 6)
@@ -155,7 +155,7 @@ func TestAMirrorDemandsASchemaIfItsSourceDoesAndTheSchemasAreCopied(t *testing.T
 		}
 		atSource[guard.Validation] = "true"
 		l.source.Create(metadata.SchemasTopic, "compact", 0)
-		l.awaitStatus("[t] demand a schema at the source, but not here")
+		l.awaitStatus("[t] have schema validation enabled at the source, but not here")
 		l.require(!demands(""), "the mirror demands the schemas of another registry")
 
 		l.source.Topics[metadata.SchemasTopic].Configs[config.RegistryMark] = "true"
@@ -164,7 +164,7 @@ func TestAMirrorDemandsASchemaIfItsSourceDoesAndTheSchemasAreCopied(t *testing.T
 		delete(atSource, guard.Strategy)
 		l.require(demands(""), "the mirror keeps a strategy that the source has removed")
 		l.promote("t", false, 0)
-		l.awaitStatus("[t] demand a schema, and take no records until _schemas is promoted")
+		l.awaitStatus("[t] have schema validation enabled, and reject records until _schemas is promoted")
 	})
 }
 
@@ -177,7 +177,7 @@ func TestGroupsThatLackAPositionAreNamed(t *testing.T) {
 			l.source.Shares[workers] = true
 			l.source.Commit(consumers, "t", 0, 4)
 			l.source.Commit(workers, "t", 0, 4)
-			l.awaitStatus(fmt.Sprintf("the groups [%q %q] lack positions here", consumers, workers))
+			l.awaitStatus(fmt.Sprintf("the groups [%q %q] lack offsets here", consumers, workers))
 		}
 		begin("a", "b")
 		p.Finish(1, true)
@@ -187,7 +187,7 @@ func TestGroupsThatLackAPositionAreNamed(t *testing.T) {
 		l.source.Down = true
 		l.restart()
 		l.promote("t", true, 0)
-		l.awaitStatus(`the groups ["c" "d"] lack positions here`)
+		l.awaitStatus(`the groups ["c" "d"] lack offsets here`)
 	})
 }
 
@@ -205,7 +205,10 @@ func TestAFailoverWithoutTheSchemasGivesNoIDAgain(t *testing.T) {
 
 func TestAForcedPromotionNamesSkippedTopicsAndTriedGroups(t *testing.T) {
 	mirrored(t, "delete", func(l *linked, _ *source.Partition) {
-		own := &kmsg.CreateTopicsRequest{Version: 4, TimeoutMillis: 1000, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "results", NumPartitions: 1, ReplicationFactor: 3}}}
+		own := &kmsg.CreateTopicsRequest{
+			Version: 4, TimeoutMillis: 1000,
+			Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "results", NumPartitions: 1, ReplicationFactor: 3}},
+		}
 		askAny(l, own, func(resp *kmsg.CreateTopicsResponse) error { return kerr.ErrorForCode(resp.Topics[0].ErrorCode) })
 		l.source.Create("results", "delete", 0)
 		l.commit("shop", "t", 9)

@@ -32,16 +32,17 @@ func isTiered(o Options) bool {
 	return !o.Bench && o.Seed >= firstTieredSeed && (o.Seed < firstTieredSeed+tieredSeeds || o.Seed%4 == 0)
 }
 
-// tiers is the bucket of a run.
+// tiers holds the object storage state of a run.
 type tiers struct {
 	*checks.Bucket
 	w    *world
 	rand *rand.Rand
-	// wiped has the objects at the moment at which the restored cluster takes all disks for lost.
+	// wiped is the contents of the object store at the moment when all disks are assumed lost. The restore
+	// starts from it.
 	wiped map[string][]byte
 }
 
-// withStore gives machines a store, and limits that little data reaches.
+// withStore gives the machines an object store, and limits so low that little data reaches them.
 func withStore(cfg *engine.Config, r *rand.Rand, objects map[string][]byte, settings config.Remote) {
 	limits := tier.Limits{
 		ObjectBytes: engine.Pick[int64](r, 8<<10, 16<<10, 64<<10), ChunkBytes: engine.Pick[int64](r, 2<<10, 8<<10), Fanout: engine.Pick(r, 2, 4, 64),
@@ -88,8 +89,7 @@ func newTiers(w *world, r *rand.Rand) *tiers {
 	return t
 }
 
-// settle waits until all backups are complete, and nothing is left in the bucket that no list
-// names.
+// settle waits until all backups are complete, and the object store has no unreferenced objects.
 func (t *tiers) settle() {
 	w, left := t.w, "nothing"
 	for end := w.Clock.Now().Add(2 * time.Minute); left != "" && w.Failed == nil && !w.AnyRuined(); w.Run(time.Second, nil) {

@@ -232,7 +232,9 @@ func TestANewReplicaServesWhatOnlyTheBucketHas(t *testing.T) {
 	s.lists(timeOf(43)+1, -1)
 	s.readsFrom(0)
 	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
-	req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: "t", Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: -1, LeaderEpoch: epoch}}}}
+	req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{
+		{Topic: "t", Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: -1, LeaderEpoch: epoch}}},
+	}
 	if got := s.ask(req, 4).(*kmsg.OffsetForLeaderEpochResponse).Topics[0].Partitions[0]; got.EndOffset != 30 {
 		t.Errorf("the first epoch ends at %+v", got)
 	}
@@ -523,7 +525,10 @@ func TestTheOnlyReplicaOfARestoredPartitionCanBeGivenUp(t *testing.T) {
 	s.Kill(lost)
 	s.w.Rules.Forgets = true
 	s.must(s.Run(3 * time.Second))
-	req := &kmsg.ElectLeadersRequest{Version: 2, ElectionType: 1, TimeoutMillis: 1000, Topics: []kmsg.ElectLeadersRequestTopic{{Topic: "u", Partitions: []int32{0}}}}
+	req := &kmsg.ElectLeadersRequest{
+		Version: 2, ElectionType: 1, TimeoutMillis: 1000,
+		Topics: []kmsg.ElectLeadersRequestTopic{{Topic: "u", Partitions: []int32{0}}},
+	}
 	req.UnknownTags.Set(adminapi.UncleanTag, []byte{1})
 	s.asClient(func(c *clients.Client) { _, _ = c.Dial(lost%3+1).Ask(req, nil) })
 	s.must(s.Run(10 * time.Second))

@@ -30,7 +30,7 @@ type world struct {
 	mayBeLostFrom int64
 }
 
-// unheardEvery is the distance between the seeds in which leaders go unheard.
+// unheardEvery is the interval between the seeds that use faults.PlanUnheard.
 const unheardEvery = 20
 
 // The clockSeeds seeds from firstClockSeed on add clock jumps to their other faults.

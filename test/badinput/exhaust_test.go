@@ -25,8 +25,10 @@ import (
 func TestLimitsThatDoNotFitAreRefused(t *testing.T) {
 	t.Parallel()
 	refuses(t, alone(t, filepath.Join(t.TempDir(), "data"), "--memory-limit", "100MiB"), "--memory-limit", "100MiB is too little", "256MiB")
-	refuses(t, alone(t, filepath.Join(t.TempDir(), "data"), "--memory-limit", "256MiB", "--request-memory", "1GiB"), "--memory-limit", "--request-memory 1024", "lower")
-	refuses(t, alone(t, filepath.Join(t.TempDir(), "data"), "--max-open-files", "1000000000"), "file descriptors are needed", "1250000000 segments", "the process may have", "ulimit -n")
+	refuses(t, alone(t, filepath.Join(t.TempDir(), "data"), "--memory-limit", "256MiB", "--request-memory", "1GiB"),
+		"--memory-limit", "--request-memory 1024", "lower")
+	refuses(t, alone(t, filepath.Join(t.TempDir(), "data"), "--max-open-files", "1000000000"),
+		"file descriptors are needed", "1250000000 segments", "the process may have", "ulimit -n")
 }
 
 // TestFewDescriptorsAreEnough starts a server with the descriptor limit that many systems have by

@@ -129,7 +129,9 @@ func TestMemoryStaysWithinItsLimit(t *testing.T) {
 		_, err := c.Write(half[:500])
 		return err == nil
 	})
-	large := request(0, 9, true, append([]byte{0, 0xff, 0xff, 0, 0, 0x75, 0x30, 2, 7, 'o', 't', 'h', 'e', 'r', 's', 2, 0, 0, 0, 0, 0x81, 0x80, 0x80, 0x08}, make([]byte, 16<<20)...))
+	large := request(0, 9, true,
+		append([]byte{0, 0xff, 0xff, 0, 0, 0x75, 0x30, 2, 7, 'o', 't', 'h', 'e', 'r', 's', 2, 0, 0, 0, 0, 0x81, 0x80, 0x80, 0x08},
+			make([]byte, 16<<20)...))
 	f.attack("a frame of 16 MiB", 8, false, func(c net.Conn) bool {
 		n, _ := c.Write(large)
 		if n == len(large) {
@@ -185,7 +187,8 @@ func TestMemoryStaysWithinItsLimit(t *testing.T) {
 	})
 	f.until(t, "nobody was cut for not reading: answers were not held up", func() bool {
 		m := s.metrics(t)
-		return time.Now().After(least) && len(f.missing()) == 0 && counted(m, "connections_cut_total", "answer not read")+counted(m, "connections_cut_total", "out of memory") > 0
+		return time.Now().After(least) && len(f.missing()) == 0 &&
+			counted(m, "connections_cut_total", "answer not read")+counted(m, "connections_cut_total", "out of memory") > 0
 	})
 	// These are more connections than the server allows. They come last, because they could keep
 	// the others out.
@@ -209,7 +212,10 @@ func TestMemoryStaysWithinItsLimit(t *testing.T) {
 	}
 	s.unharmed(t)
 	metrics := s.metrics(t)
-	for _, name := range []string{"chronik_server_connections_cut_total", "chronik_server_connections_refused_total", "chronik_server_connections_per_address_peak"} {
+	for _, name := range []string{
+		"chronik_server_connections_cut_total", "chronik_server_connections_refused_total",
+		"chronik_server_connections_per_address_peak",
+	} {
 		if !strings.Contains(metrics, name) {
 			t.Errorf("no metric %s", name)
 		}

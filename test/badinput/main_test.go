@@ -1,4 +1,4 @@
-// Package badinput gives wrong input to server processes: command lines, data directories, and
+// Package badinput gives invalid input to server processes: command lines, data directories, and
 // bytes on the wire. A server must say in one clear line what is wrong, not change its data, and
 // continue to serve others.
 package badinput

@@ -32,7 +32,7 @@ func TestNodeOfAnotherClusterIsRefused(t *testing.T) {
 	ours[0].kill()
 	theirs, args := pair(t, [2]string{p[0], p[2]})
 	t.Log(theirs[0].awaitLog(t, "refused", "cluster", "level=WARN", "node 2"))
-	t.Log(ours[1].awaitLog(t, "do not belong together", "cluster", "level=WARN", "node 1"))
+	t.Log(ours[1].awaitLog(t, "peer handshake rejected", "cluster", "level=WARN", "node 1"))
 	roundTrip(t, flagOf(args[0], "--kafka-addr"), "theirs", "unharmed")
 }
 

@@ -227,7 +227,9 @@ func TestOversizedFramesAreNotAllocated(t *testing.T) {
 func TestLargestFramesSentAtOnce(t *testing.T) {
 	t.Parallel()
 	s := newTarget(t)
-	frame := request(0, 9, true, append([]byte{0, 0xff, 0xff, 0, 0, 0x75, 0x30, 2, 7, 'o', 't', 'h', 'e', 'r', 's', 2, 0, 0, 0, 0, 0x81, 0x80, 0x80, 0x20}, make([]byte, 64<<20)...))
+	frame := request(0, 9, true,
+		append([]byte{0, 0xff, 0xff, 0, 0, 0x75, 0x30, 2, 7, 'o', 't', 'h', 'e', 'r', 's', 2, 0, 0, 0, 0, 0x81, 0x80, 0x80, 0x20},
+			make([]byte, 64<<20)...))
 	var wg sync.WaitGroup
 	for range 4 {
 		c := s.dial(t)

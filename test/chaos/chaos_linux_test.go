@@ -321,7 +321,10 @@ func (r *run) load(ctx context.Context) (*load, error) {
 	if _, err := r.admin.CreateTopics(ctx, partitions, 3, nil, topics...); err != nil {
 		return l, err
 	}
-	for _, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()} {
+	for _, codec := range []kgo.CompressionCodec{
+		kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(),
+		kgo.ZstdCompression(),
+	} {
 		w, err := r.ledger.StartWriter(oracle.Load{Brokers: r.brokers(), Topic: topics[0], Partitions: partitions, Rate: 30, Codec: codec})
 		if err != nil {
 			return l, err

@@ -99,7 +99,8 @@ var failedSync = kind{name: "failed fsync", alone: true, do: func(ctx context.Co
 	m := r.machines[s.a]
 	seen := filepath.Join(r.dir, fmt.Sprintf("strace-%d", m.node.PID()))
 	m.node.Expect()
-	cmd := exec.Command("strace", "-f", "-qq", "-o", seen, "-e", "trace=fsync,fdatasync", "-e", fmt.Sprintf("inject=fsync,fdatasync:error=EIO:when=%d", 1+s.bits%4),
+	cmd := exec.Command("strace", "-f", "-qq", "-o", seen, "-e", "trace=fsync,fdatasync",
+		"-e", fmt.Sprintf("inject=fsync,fdatasync:error=EIO:when=%d", 1+s.bits%4),
 		"-p", fmt.Sprint(m.node.PID()))
 	var said bytes.Buffer
 	cmd.Stderr = &said

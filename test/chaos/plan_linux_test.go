@@ -10,7 +10,7 @@ import (
 // kind is a kind of fault.
 type kind struct {
 	name string
-	// alone is true if nothing else may go wrong at the same time, because the fault needs a sound
+	// alone is true if nothing else may go wrong at the same time, because the fault needs a healthy
 	// cluster.
 	alone bool
 	// do causes the fault, waits as long as the shot says, and ends it. It returns whether the

@@ -99,7 +99,8 @@ func startCluster(ctx context.Context, bin, dir, peer string) (*cluster, error) 
 		nodes.Stop()
 		return nil, err
 	}
-	c := &cluster{nodes: nodes, foreign: foreign, bin: bin, peer: peer != "", adm: kadm.NewClient(cl), url: "http://" + l.Addr().String(), served: make(chan struct{}),
+	c := &cluster{nodes: nodes, foreign: foreign, bin: bin, peer: peer != "", adm: kadm.NewClient(cl),
+		url: "http://" + l.Addr().String(), served: make(chan struct{}),
 		turn: make(chan struct{}, 1), sessions: make(chan chan<- error)}
 	c.ctx, c.cancel = context.WithCancelCause(ctx)
 	c.turn <- struct{}{}

@@ -36,12 +36,14 @@ func main() {
 	flag.StringVar(&o.cache, "cache", "", "the directory for installed clients; by default below the user's cache directory")
 	flag.StringVar(&o.docs, "docs", "", "also write the table to this file, between its markers")
 	flag.StringVar(&o.only, "only", "", "run only these clients, separated by commas")
-	flag.StringVar(&o.peer, "peer", "", "use the brokers of another cluster, such as Apache Kafka's, to compare with; its nodes are not killed, and their disks not read")
+	flag.StringVar(&o.peer, "peer", "", "use the brokers of another cluster, such as Apache Kafka's, "+
+		"to compare with; its nodes are not killed, and their disks not read")
 	flag.IntVar(&o.lines, "lines", 100_000, "how many records each client checks one by one")
 	flag.IntVar(&o.jobs, "jobs", 2*runtime.NumCPU(), "how many clients run at a time; they often wait for consumer groups")
 	flag.DurationVar(&o.install, "install-timeout", 10*time.Minute, "the longest time for the installation of a client")
 	flag.BoolVar(&o.prepare, "prepare", false, "only install the clients; a failed installation is reported by the next run")
-	flag.BoolVar(&o.brief, "brief", false, "leave out what takes longest: transactions, MirrorMaker, most cases of queues and streams groups, and the runs over TLS")
+	flag.BoolVar(&o.brief, "brief", false, "leave out what takes longest: transactions, MirrorMaker, "+
+		"most cases of queues and streams groups, and the runs over TLS")
 	flag.BoolVar(&o.tlsOnly, "tls-only", false, "leave out the runs without TLS")
 	flag.Parse()
 	o.ci = os.Getenv("CI") == "true"
@@ -130,7 +132,7 @@ func matrix(ctx context.Context, o options, bin string, programs []*program) ([]
 	return append(rows, more...), err
 }
 
-// judgeClients runs programs first without TLS, then over TLS with a login.
+// testClients runs programs first without TLS, then over TLS with authentication.
 func (c *cluster) judgeClients(ctx context.Context, o options, programs []*program) (rows []row, err error) {
 	if len(programs) == 0 {
 		return nil, nil
@@ -168,12 +170,13 @@ func (c *cluster) judgeClients(ctx context.Context, o options, programs []*progr
 	return withLogins(rows, logins), ctx.Err()
 }
 
-// judgeAll runs programs, those that fail once more by themselves, and returns a row for each
+// testPrograms runs programs, those that fail once more by themselves, and returns a row for each
 // client.
 func (c *cluster) judgeAll(ctx context.Context, o options, slots int, programs []*program) ([]row, error) {
 	began, kills := time.Now(), c.kills
 	c.runAll(o, slots, programs)
-	fmt.Printf("ran in %v; %d nodes killed, the longest was back after %v\n", time.Since(began).Round(time.Second), c.kills-kills, c.longest.Round(time.Millisecond))
+	fmt.Printf("ran in %v; %d nodes killed, the longest was back after %v\n", time.Since(began).Round(time.Second),
+		c.kills-kills, c.longest.Round(time.Millisecond))
 	if err := c.broken(); err != nil {
 		return nil, err
 	}

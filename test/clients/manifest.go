@@ -19,7 +19,8 @@ var standardCases = []string{"create-topic", "produce-none", "produce-gzip", "pr
 	"group", "commit", "seek-time", "gaps", "list-offsets", "admin", "large", "records", "transactions"}
 
 // longCases are left out by -brief.
-var longCases = []string{"transactions", "exactly-once", "from-kafka", "to-kafka", "back-to-kafka", "queue-one-address", "queue-ordered", "queue-forbidden", "share-groups-tool",
+var longCases = []string{"transactions", "exactly-once", "from-kafka", "to-kafka", "back-to-kafka",
+	"queue-one-address", "queue-ordered", "queue-forbidden", "share-groups-tool",
 	"scale-out", "rolling-restart", "static-instances", "switch-protocol", "streams-tool"}
 
 // serializerCases are left out by -brief too, because their clients take long to install.

@@ -16,7 +16,7 @@ import (
 // serializers reports whether a program uses the schema registry.
 func (p *program) serializers() bool { return p.Registry }
 
-// judgeSerializers runs programs with the schema registry: over TLS, and as users that may use only
+// testSerializers runs programs with the schema registry: over TLS, and as users that may use only
 // the topics and subjects with their own names. ACLs stay enforced, so this is the last run.
 func (c *cluster) judgeSerializers(ctx context.Context, o options, programs []*program) ([]row, error) {
 	programs = slices.DeleteFunc(slices.Clone(programs), func(p *program) bool { return !p.serializers() })
@@ -31,7 +31,8 @@ func (c *cluster) judgeSerializers(ctx context.Context, o options, programs []*p
 	}
 	for _, p := range programs {
 		p.overTLS = true
-		acls := kadm.NewACLs().Allow("User:"+p.name).Topics(p.name, "_schemas/"+p.name).Groups(p.name).ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpAll)
+		acls := kadm.NewACLs().Allow("User:"+p.name).Topics(p.name,
+			"_schemas/"+p.name).Groups(p.name).ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpAll)
 		created, err := c.adm.CreateACLs(ctx, acls)
 		for _, r := range created {
 			err = cmp.Or(err, r.Err)

@@ -201,9 +201,17 @@ func TestEveryFolderOfTheMatrixHasAScript(t *testing.T) {
 }
 
 func TestRunsOverTLSAreCountedWithTheClientsRow(t *testing.T) {
-	p := &program{manifest: manifest{Login: "PLAIN", LoginClients: []string{"b"}, Clients: []client{{Name: "a", Cases: []string{"admin"}}, {Name: "b", Cases: []string{"admin"}}}}}
+	p := &program{
+		manifest: manifest{
+			Login: "PLAIN", LoginClients: []string{"b"},
+			Clients: []client{{Name: "a", Cases: []string{"admin"}}, {Name: "b", Cases: []string{"admin"}}},
+		},
+	}
 	q := p.loggingIn()
-	q.got = []line{{Client: "b", Version: "1", Case: "create-topic", Result: "ok"}, {Client: "b", Version: "1", Case: "session", Result: "failed", Detail: "no end"}}
+	q.got = []line{
+		{Client: "b", Version: "1", Case: "create-topic", Result: "ok"},
+		{Client: "b", Version: "1", Case: "session", Result: "failed", Detail: "no end"},
+	}
 	rows := withLogins([]row{{client: "a", ok: 1, cases: 1}, {client: "b", ok: 1, cases: 1}}, []row{q.judge(q.Clients[0], true)})
 	if len(rows) != 2 || len(q.Clients) != 1 || rows[0].login != "" || rows[0].failed() {
 		t.Errorf("a client without a login: %+v", rows)

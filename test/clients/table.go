@@ -55,7 +55,7 @@ func (p *program) rows(ctx context.Context, ci bool, c *cluster) []row {
 	return out
 }
 
-// judge compares the cases of a client with the expected ones.
+// evaluate compares the cases of a client with the expected ones.
 func (p *program) judge(c client, ci bool) row {
 	r := row{client: c.Name, cases: len(c.Cases)}
 	if p.overTLS {

@@ -102,7 +102,8 @@ func TestGroupMissesNothingWhileItsCoordinatorsAreKilled(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := g.Totals()
-	t.Logf("%d records of %d partitions consumed by %d members in %v, %d of them again; coordinators killed: %v; %d partitions' commits, %d looks at what is committed, %d joins",
+	t.Logf("%d records of %d partitions consumed by %d members in %v, %d of them again; coordinators killed: "+
+		"%v; %d partitions' commits, %d looks at what is committed, %d joins",
 		n.Consumed, load.partitions, load.members, took.Round(time.Second), n.Repeated, died, n.Commits, n.Looks, n.Joined)
 	if n.Consumed != records || n.Looks == 0 {
 		t.Errorf("%d records, not %d; %d looks", n.Consumed, records, n.Looks)

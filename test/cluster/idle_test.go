@@ -91,7 +91,7 @@ func stoodStill(t *testing.T, c *cluster) (times int) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		times += strings.Count(string(b), "this node stood still")
+		times += strings.Count(string(b), "this node stalled")
 	}
 	return times
 }

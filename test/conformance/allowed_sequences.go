@@ -23,7 +23,8 @@ const byChance = "Kafka gives either answer by chance, and may give the same one
 
 var allowedSequences = []sequenceAllowance{
 	{kind: "transactions", sequences: []string{"25", "75"}, kafka: "INVALID_PRODUCER_EPOCH",
-		reason: "In Kafka a fenced producer that calls InitProducerId aborts the transaction of the one that has replaced it. In Chronik it is refused, and nothing else happens."},
+		reason: "In Kafka a fenced producer that calls InitProducerId aborts the transaction of the one " +
+			"that has replaced it. In Chronik it is refused, and nothing else happens."},
 	{kind: "classic-groups", kafka: "waits", ours: "UNKNOWN_MEMBER_ID",
 		reason: "A member leaves while its sync waits. Kafka never answers the sync."},
 	{kind: "consumer-groups", kafka: "UNRELEASED_INSTANCE_ID", ours: "epoch",
@@ -39,12 +40,15 @@ var allowedSequences = []sequenceAllowance{
 	{kind: "mixed-groups", sequences: []string{"29", "75"}, kafka: "UNKNOWN_MEMBER_ID", ours: "REBALANCE_IN_PROGRESS",
 		reason: "The group has changed its protocol. In Chronik its classic members then have their whole rebalance timeout again to join."},
 	{kind: "mixed-groups", sequences: []string{"41"}, kafka: "Empty", ours: "GROUP_ID_NOT_FOUND",
-		reason: "A client has forgotten its member id and joined as a new member. Kafka removes the old one by a timer from before the group changed its protocol twice, " +
+		reason: "A client has forgotten its member id and joined as a new member. " +
+			"Kafka removes the old one by a timer from before the group changed its protocol twice, " +
 			"Chronik when the session ends."},
 	{kind: "mixed-groups", sequences: []string{"56"}, kafka: "0 partitions", ours: "REBALANCE_IN_PROGRESS",
-		reason: "A member was removed. Chronik computes the next assignment at once, and Kafka at the next heartbeat of a consumer, so that classic members hear of it later."},
+		reason: "A member was removed. Chronik computes the next assignment at once, " +
+			"and Kafka at the next heartbeat of a consumer, so that classic members hear of it later."},
 	{kind: "mixed-groups", sequences: []string{"86"}, kafka: "1 partitions", ours: "0 partitions",
-		reason: "A classic member has not given up a partition yet. Kafka forgets this when the group changes its protocol, and assigns the partition to another member as well."},
+		reason: "A classic member has not given up a partition yet. Kafka forgets this when the group " +
+			"changes its protocol, and assigns the partition to another member as well."},
 	{kind: "mixed-groups", sequences: []string{"6", "74"}, kafka: "epoch 1,", ours: "epoch",
 		reason: "All members have left, and one joins again. Kafka begins with the first epochs again, Chronik goes on with later ones."},
 	{kind: "mixed-groups", sequences: []string{"24"}, kafka: "0 partitions", ours: "1 partitions",

@@ -157,7 +157,10 @@ func sendShape(c *conn, topic string, s batchgen.Shape) (string, error) {
 	now := time.Now().UnixMilli()
 	content := batchgen.Plain(
 		batchgen.Record{Key: []byte("k0"), Value: []byte("the first value"), Time: now - 3000},
-		batchgen.Record{Key: []byte("k1"), Value: []byte("the second value"), Time: now - 1000, Headers: []batchgen.RecordHeader{{Key: "h", Value: []byte("1")}, {Key: "n"}}},
+		batchgen.Record{
+			Key: []byte("k1"), Value: []byte("the second value"), Time: now - 1000,
+			Headers: []batchgen.RecordHeader{{Key: "h", Value: []byte("1")}, {Key: "n"}},
+		},
 		batchgen.Record{Key: []byte("k2"), Value: []byte("the third value"), Time: now - 2000},
 	)
 	p := kmsg.NewProduceRequestTopicPartition()

@@ -33,18 +33,24 @@ var allowedBatches = []batchAllowance{
 	{kafka: "refused: UNKNOWN_SERVER_ERROR", ours: "refused: INVALID_RECORD",
 		reason: "Kafka reports an unexpected exception, Chronik that the batch is invalid. Clients give up in both cases."},
 	{shapes: []string{"offsets"}, ours: "stored: ",
-		reason: "Chronik renumbers records whose offsets are not consecutive. Kafka stores them, and consumers skip them; it renumbers them only when it recompresses, and refuses them in compressed batches by accident."},
+		reason: "Chronik renumbers records whose offsets are not consecutive. Kafka stores them, " +
+			"and consumers skip them; it renumbers them only when it recompresses, and refuses them in compressed batches by accident."},
 	{shapes: []string{"a batch and a half"}, kafka: "stored: ", ours: "refused: INVALID_RECORD", reason: "Kafka drops the incomplete batch and acknowledges it."},
-	{shapes: []string{"and more bytes"}, kafka: "stored: ", ours: "refused: INVALID_RECORD", reason: "Java's consumers ignore bytes behind a compressed stream, others fail."},
-	{shapes: []string{"delete horizon"}, kafka: "stored: attributes 0x4", ours: "stored: ", reason: "Kafka lets a client set the time at which its tombstones are removed."},
-	{shapes: []string{"magic 3"}, kafka: "refused: CORRUPT_MESSAGE", ours: "refused: INVALID_RECORD", reason: "Clients send a corrupt batch again, which would not help here."},
+	{shapes: []string{"and more bytes"}, kafka: "stored: ", ours: "refused: INVALID_RECORD",
+		reason: "Java's consumers ignore bytes behind a compressed stream, others fail."},
+	{shapes: []string{"delete horizon"}, kafka: "stored: attributes 0x4", ours: "stored: ",
+		reason: "Kafka lets a client set the time at which its tombstones are removed."},
+	{shapes: []string{"magic 3"}, kafka: "refused: CORRUPT_MESSAGE", ours: "refused: INVALID_RECORD",
+		reason: "Clients send a corrupt batch again, which would not help here."},
 	{topics: []string{"compressed"}, shapes: []string{"before 1970", "far below 0", "without an epoch"}, kafka: "refused: UNKNOWN_SERVER_ERROR", ours: "stored: ",
 		reason: "Kafka accepts these batches but can't recompress them."},
-	{topics: []string{"append time"}, shapes: []string{"append time"}, kafka: "refused: INVALID_TIMESTAMP", ours: "stored: ", reason: "The leader sets the time, and ignores the client's."},
-	{topics: []string{"compressed"}, shapes: []string{"append time"}, kafka: "stored: ", ours: "stored: ", reason: "The records keep their own times, as they do without recompression."},
+	{topics: []string{"append time"}, shapes: []string{"append time"}, kafka: "refused: INVALID_TIMESTAMP",
+		ours: "stored: ", reason: "The leader sets the time, and ignores the client's."},
+	{topics: []string{"compressed"}, shapes: []string{"append time"}, kafka: "stored: ", ours: "stored: ",
+		reason: "The records keep their own times, as they do without recompression."},
 }
 
-// soundRecords describes the records of sendShape when they are stored unchanged.
+// intactRecords describes the records of sendShape when they are stored unchanged.
 const soundRecords = `; 0 now-3000 "k0"="the first value"; 1 now-1000 "k1"="the second value" h:"1" n:""; 2 now-2000 "k2"="the third value"`
 
 // Chronik must accept, refuse and store batches of every shape as Kafka does.

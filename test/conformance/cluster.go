@@ -223,7 +223,9 @@ func (c *cluster) heard(node int32, t *kmsg.MetadataResponseTopic) bool {
 	req.Topics[0].Partitions = nil
 	for _, p := range t.Partitions {
 		if slices.Contains(p.Replicas, node) {
-			req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.OffsetForLeaderEpochRequestTopicPartition{Partition: p.Partition, CurrentLeaderEpoch: math.MaxInt32})
+			req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.OffsetForLeaderEpochRequestTopicPartition{
+				Partition: p.Partition, CurrentLeaderEpoch: math.MaxInt32,
+			})
 		}
 	}
 	if len(req.Topics[0].Partitions) == 0 {
@@ -283,7 +285,8 @@ func (c *cluster) coordinator(group string) int32 {
 	for {
 		req := kmsg.NewPtrFindCoordinatorRequest()
 		req.Version, req.CoordinatorKey = 3, group
-		if r := c.must(c.living()[0], req).(*kmsg.FindCoordinatorResponse); r.ErrorCode == 0 && slices.Contains(c.living(), r.NodeID) && c.coordinates(r.NodeID, group) {
+		if r := c.must(c.living()[0], req).(*kmsg.FindCoordinatorResponse); r.ErrorCode == 0 &&
+			slices.Contains(c.living(), r.NodeID) && c.coordinates(r.NodeID, group) {
 			return r.NodeID
 		}
 		if time.Now().After(end) {

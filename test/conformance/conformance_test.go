@@ -46,8 +46,9 @@ func chroniks(t *testing.T, count int, election time.Duration, edit ...func(*con
 		// The answers depend on who leads, so a busy machine must not cause elections. The tick
 		// stays short, because the leaders of a new topic are elected on a tick.
 		cfg.Limits.ElectionTimeout, cfg.Limits.HeartbeatInterval = election, config.DefaultElectionTimeout/10
-		cfg.Kafka = map[string]string{"group.initial.rebalance.delay.ms": "0", "offsets.topic.replication.factor": "3", "transaction.state.log.replication.factor": "3",
-			"log.segment.delete.delay.ms": "500", "min.insync.replicas": "2", "group.share.min.record.lock.duration.ms": "1000"}
+		cfg.Kafka = map[string]string{"group.initial.rebalance.delay.ms": "0", "offsets.topic.replication.factor": "3",
+			"transaction.state.log.replication.factor": "3",
+			"log.segment.delete.delay.ms":              "500", "min.insync.replicas": "2", "group.share.min.record.lock.duration.ms": "1000"}
 		cfg.Limits.WALFileBytes, cfg.Limits.WALMaxBytes = 2*config.MaxBatchBytes, 4*config.MaxBatchBytes
 		for _, e := range edit {
 			e(cfg)

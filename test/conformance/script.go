@@ -65,7 +65,8 @@ func (s *scene) askBriefly(step string, node int32, req kmsg.Request) {
 
 // apis returns the whole script, in order of keys.
 func apis() []api {
-	all := slices.Concat(dataAPIs(), topicAPIs(), adminAPIs(), clusterAPIs(), moveAPIs(), groupAPIs(), consumerAPIs(), shareAPIs(), streamsAPIs(), securityAPIs(), transactionAPIs())
+	all := slices.Concat(dataAPIs(), topicAPIs(), adminAPIs(), clusterAPIs(), moveAPIs(), groupAPIs(),
+		consumerAPIs(), shareAPIs(), streamsAPIs(), securityAPIs(), transactionAPIs())
 	slices.SortFunc(all, func(a, b api) int { return int(a.key) - int(b.key) })
 	return all
 }

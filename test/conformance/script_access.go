@@ -48,9 +48,13 @@ const (
 )
 
 const (
-	onTopic, onGroup, onCluster, onTxn                                                                                      = kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeGroup, kmsg.ACLResourceTypeCluster, kmsg.ACLResourceTypeTransactionalId
-	mayRead, mayWrite, mayCreate, mayDelete, mayAlter, mayDescribe, mayDescribeConfigs, mayAlterConfigs, mayIdempotentWrite = kmsg.ACLOperationRead, kmsg.ACLOperationWrite, kmsg.ACLOperationCreate,
-		kmsg.ACLOperationDelete, kmsg.ACLOperationAlter, kmsg.ACLOperationDescribe, kmsg.ACLOperationDescribeConfigs, kmsg.ACLOperationAlterConfigs, kmsg.ACLOperationIdempotentWrite
+	onTopic, onGroup, onCluster, onTxn = kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeGroup,
+		kmsg.ACLResourceTypeCluster, kmsg.ACLResourceTypeTransactionalId
+
+	mayRead, mayWrite, mayCreate, mayDelete, mayAlter, mayDescribe,
+	mayDescribeConfigs, mayAlterConfigs, mayIdempotentWrite = kmsg.ACLOperationRead, kmsg.ACLOperationWrite, kmsg.ACLOperationCreate,
+		kmsg.ACLOperationDelete, kmsg.ACLOperationAlter, kmsg.ACLOperationDescribe,
+		kmsg.ACLOperationDescribeConfigs, kmsg.ACLOperationAlterConfigs, kmsg.ACLOperationIdempotentWrite
 	clusterName = "kafka-cluster"
 )
 
@@ -83,7 +87,9 @@ func (c *cluster) addLimitedUser() error {
 		return err
 	}
 	req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
-	req.Upsertions = []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: limitedUser, Mechanism: int8(m), Iterations: auth.MinIterations, Salt: salt, SaltedPassword: salted}}
+	req.Upsertions = []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
+		{Name: limitedUser, Mechanism: int8(m), Iterations: auth.MinIterations, Salt: salt, SaltedPassword: salted},
+	}
 	resp, err := c.at(1, req)
 	if err != nil {
 		return err
@@ -186,28 +192,38 @@ func accessProbes() []probe {
 			req.Topics = []kmsg.MetadataRequestTopic{{TopicID: s.topics[topic]}, {TopicID: [16]byte{1, 2}}}
 			return req
 		}},
-		{key: 19, min: 2, max: 7, grants: []grant{{mayCreate, onTopic, "made-by-limited"}, {mayDescribeConfigs, onTopic, "made-by-limited"}, cluster1(mayCreate)}, request: func(*scene, string, string) kmsg.Request {
+		{key: 19, min: 2, max: 7, grants: []grant{{mayCreate, onTopic, "made-by-limited"},
+			{mayDescribeConfigs, onTopic, "made-by-limited"}, cluster1(mayCreate)}, request: func(*scene, string, string) kmsg.Request {
 			req := creates("made-by-limited", 1, 1)
 			req.ValidateOnly, req.TimeoutMillis = true, 15_000
 			return req
 		}},
-		{key: 20, min: 1, max: 6, grants: []grant{{op: mayDescribe, on: onTopic}, {op: mayDelete, on: onTopic}}, request: func(s *scene, topic, _ string) kmsg.Request {
-			req := kmsg.NewPtrDeleteTopicsRequest()
-			req.TimeoutMillis = 15_000
-			req.TopicNames = []string{topic, topic + "-missing"}
-			req.Topics = []kmsg.DeleteTopicsRequestTopic{{TopicID: s.topics[topic]}, {Topic: ptr(topic + "-missing")}, {TopicID: [16]byte{1, 2}}}
-			return req
-		}},
-		{key: 37, min: 0, max: 3, grants: []grant{{op: mayDescribe, on: onTopic}, {op: mayAlter, on: onTopic}}, request: func(s *scene, topic, _ string) kmsg.Request {
-			req := kmsg.NewPtrCreatePartitionsRequest()
-			req.TimeoutMillis, req.ValidateOnly = 15_000, true
-			req.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: topic, Count: 2}, {Topic: topic + "-missing", Count: 2}}
-			return req
-		}},
-		{key: 32, min: 1, max: 4, grants: []grant{{op: mayDescribeConfigs, on: onTopic}, {op: mayDescribeConfigs, on: onGroup}, cluster1(mayDescribeConfigs)}, request: func(s *scene, topic, group string) kmsg.Request {
+		{key: 20, min: 1, max: 6, grants: []grant{{op: mayDescribe, on: onTopic}, {op: mayDelete, on: onTopic}},
+			request: func(s *scene, topic, _ string) kmsg.Request {
+				req := kmsg.NewPtrDeleteTopicsRequest()
+				req.TimeoutMillis = 15_000
+				req.TopicNames = []string{topic, topic + "-missing"}
+				req.Topics = []kmsg.DeleteTopicsRequestTopic{{TopicID: s.topics[topic]}, {Topic: ptr(topic + "-missing")}, {TopicID: [16]byte{1, 2}}}
+				return req
+			}},
+		{key: 37, min: 0, max: 3, grants: []grant{{op: mayDescribe, on: onTopic}, {op: mayAlter, on: onTopic}},
+			request: func(s *scene, topic, _ string) kmsg.Request {
+				req := kmsg.NewPtrCreatePartitionsRequest()
+				req.TimeoutMillis, req.ValidateOnly = 15_000, true
+				req.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: topic, Count: 2}, {Topic: topic + "-missing", Count: 2}}
+				return req
+			}},
+		{key: 32, min: 1, max: 4, grants: []grant{{op: mayDescribeConfigs, on: onTopic}, {op: mayDescribeConfigs, on: onGroup},
+			cluster1(mayDescribeConfigs)}, request: func(s *scene, topic, group string) kmsg.Request {
 			req := kmsg.NewPtrDescribeConfigsRequest()
-			for kind, name := range map[kmsg.ConfigResourceType]string{kmsg.ConfigResourceTypeTopic: topic, kmsg.ConfigResourceTypeBroker: "1", kmsg.ConfigResourceTypeGroupConfig: group} {
-				req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name, ConfigNames: []string{"retention.ms", "log.retention.ms", "consumer.session.timeout.ms"}})
+			for kind, name := range map[kmsg.ConfigResourceType]string{
+				kmsg.ConfigResourceTypeTopic: topic, kmsg.ConfigResourceTypeBroker: "1",
+				kmsg.ConfigResourceTypeGroupConfig: group,
+			} {
+				req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
+					ResourceType: kind, ResourceName: name,
+					ConfigNames: []string{"retention.ms", "log.retention.ms", "consumer.session.timeout.ms"},
+				})
 			}
 			slices.SortFunc(req.Resources, func(a, b kmsg.DescribeConfigsRequestResource) int { return int(a.ResourceType) - int(b.ResourceType) })
 			return req
@@ -218,12 +234,16 @@ func accessProbes() []probe {
 			req.Resources = []kmsg.AlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic}}
 			return req
 		}},
-		{key: 44, min: 0, max: 1, grants: []grant{{op: mayAlterConfigs, on: onTopic}, cluster1(mayAlterConfigs)}, request: func(s *scene, topic, group string) kmsg.Request {
-			req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-			req.ValidateOnly = true
-			req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic}, {ResourceType: kmsg.ConfigResourceTypeBroker}}
-			return req
-		}},
+		{key: 44, min: 0, max: 1, grants: []grant{{op: mayAlterConfigs, on: onTopic}, cluster1(mayAlterConfigs)},
+			request: func(s *scene, topic, group string) kmsg.Request {
+				req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+				req.ValidateOnly = true
+				req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{
+					{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic},
+					{ResourceType: kmsg.ConfigResourceTypeBroker},
+				}
+				return req
+			}},
 		admin(29, 1, 3, mayDescribe, func(*scene, string, string) kmsg.Request {
 			req := kmsg.NewPtrDescribeACLsRequest()
 			req.ResourceType, req.ResourcePatternType, req.Operation, req.PermissionType = 1, 1, 1, 1
@@ -231,9 +251,13 @@ func accessProbes() []probe {
 		}),
 		admin(30, 1, 3, mayAlter, func(_ *scene, topic, _ string) kmsg.Request {
 			req := kmsg.NewPtrCreateACLsRequest()
-			good := kmsg.CreateACLsRequestCreation{ResourceType: 2, ResourceName: topic, ResourcePatternType: 3, Principal: "User:" + limitedUser, Host: "*", Operation: 3, PermissionType: 3}
+			good := kmsg.CreateACLsRequestCreation{
+				ResourceType: 2, ResourceName: topic, ResourcePatternType: 3, Principal: "User:" + limitedUser,
+				Host: "*", Operation: 3, PermissionType: 3,
+			}
 			for _, edit := range []func(*kmsg.CreateACLsRequestCreation){
-				func(*kmsg.CreateACLsRequestCreation) {}, func(c *kmsg.CreateACLsRequestCreation) { c.ResourceName = "" }, func(c *kmsg.CreateACLsRequestCreation) { c.ResourceType = 4 },
+				func(*kmsg.CreateACLsRequestCreation) {}, func(c *kmsg.CreateACLsRequestCreation) { c.ResourceName = "" },
+				func(c *kmsg.CreateACLsRequestCreation) { c.ResourceType = 4 },
 				func(c *kmsg.CreateACLsRequestCreation) { c.ResourceType = 1 }, func(c *kmsg.CreateACLsRequestCreation) { c.ResourcePatternType = 2 },
 				func(c *kmsg.CreateACLsRequestCreation) { c.Operation = 1 }, func(c *kmsg.CreateACLsRequestCreation) { c.PermissionType = 1 },
 			} {
@@ -250,7 +274,9 @@ func accessProbes() []probe {
 		}),
 		admin(34, 1, 2, mayAlter, func(_ *scene, topic, _ string) kmsg.Request {
 			req := kmsg.NewPtrAlterReplicaLogDirsRequest()
-			req.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{Dir: "/no/such/directory", Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: topic, Partitions: []int32{0}}}}}
+			req.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{
+				{Dir: "/no/such/directory", Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: topic, Partitions: []int32{0}}}},
+			}
 			return req
 		}),
 		admin(35, 1, 5, mayDescribe, func(s *scene, topic, _ string) kmsg.Request {
@@ -322,49 +348,59 @@ func accessProbes() []probe {
 // dataProbes has the requests about records.
 func dataProbes() []probe {
 	return []probe{
-		{key: 0, min: 3, max: 13, at: leaderOf, grants: []grant{{op: mayRead, on: onTopic}, {op: mayWrite, on: onTopic}}, request: func(s *scene, topic, _ string) kmsg.Request {
-			req := s.produceTo(topic, 0, -1, batch(nil, "y"))
-			missing := s.produceTo(topic+"-missing", 0, -1, batch(nil, "y"))
-			req.Topics = append(req.Topics, missing.Topics...)
-			return req
-		}},
-		{key: 1, min: 4, max: 18, at: leaderOf, grants: []grant{{op: mayDescribe, on: onTopic}, {op: mayRead, on: onTopic}}, request: func(s *scene, topic, _ string) kmsg.Request {
-			req := kmsg.NewPtrFetchRequest()
-			req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionEpoch = 0, 1, 1<<20, -1
-			for _, name := range []string{topic, topic + "-missing"} {
-				p := kmsg.NewFetchRequestTopicPartition()
-				p.PartitionMaxBytes, p.CurrentLeaderEpoch = 1<<20, -1
-				req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: name, TopicID: s.topics[name], Partitions: []kmsg.FetchRequestTopicPartition{p}})
-			}
-			return req
-		}},
+		{key: 0, min: 3, max: 13, at: leaderOf, grants: []grant{{op: mayRead, on: onTopic}, {op: mayWrite, on: onTopic}},
+			request: func(s *scene, topic, _ string) kmsg.Request {
+				req := s.produceTo(topic, 0, -1, batch(nil, "y"))
+				missing := s.produceTo(topic+"-missing", 0, -1, batch(nil, "y"))
+				req.Topics = append(req.Topics, missing.Topics...)
+				return req
+			}},
+		{key: 1, min: 4, max: 18, at: leaderOf, grants: []grant{{op: mayDescribe, on: onTopic}, {op: mayRead, on: onTopic}},
+			request: func(s *scene, topic, _ string) kmsg.Request {
+				req := kmsg.NewPtrFetchRequest()
+				req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionEpoch = 0, 1, 1<<20, -1
+				for _, name := range []string{topic, topic + "-missing"} {
+					p := kmsg.NewFetchRequestTopicPartition()
+					p.PartitionMaxBytes, p.CurrentLeaderEpoch = 1<<20, -1
+					req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: name, TopicID: s.topics[name], Partitions: []kmsg.FetchRequestTopicPartition{p}})
+				}
+				return req
+			}},
 		{key: 2, min: 1, max: 11, at: leaderOf, grants: []grant{{op: mayDescribe, on: onTopic}}, request: func(_ *scene, topic, _ string) kmsg.Request {
 			req := kmsg.NewPtrListOffsetsRequest()
 			for _, name := range []string{topic, topic + "-missing"} {
-				req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name, Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: -2, CurrentLeaderEpoch: -1}}})
+				req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{
+					Topic:      name,
+					Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: -2, CurrentLeaderEpoch: -1}},
+				})
 			}
 			return req
 		}},
-		{key: 21, min: 0, max: 2, at: leaderOf, grants: []grant{{op: mayRead, on: onTopic}, {op: mayDelete, on: onTopic}}, request: func(_ *scene, topic, _ string) kmsg.Request {
-			req := kmsg.NewPtrDeleteRecordsRequest()
-			req.TimeoutMillis = 15_000
-			for _, name := range []string{topic, topic + "-missing"} {
-				req.Topics = append(req.Topics, kmsg.DeleteRecordsRequestTopic{Topic: name, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 1}}})
-			}
-			return req
+		{key: 21, min: 0, max: 2, at: leaderOf, grants: []grant{{op: mayRead, on: onTopic}, {op: mayDelete, on: onTopic}},
+			request: func(_ *scene, topic, _ string) kmsg.Request {
+				req := kmsg.NewPtrDeleteRecordsRequest()
+				req.TimeoutMillis = 15_000
+				for _, name := range []string{topic, topic + "-missing"} {
+					req.Topics = append(req.Topics, kmsg.DeleteRecordsRequestTopic{Topic: name, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 1}}})
+				}
+				return req
+			}},
+		{key: 22, min: 0, max: 5, grants: []grant{{op: mayRead, on: onTopic}, {op: mayWrite, on: onTopic}},
+			request: func(*scene, string, string) kmsg.Request { return kmsg.NewPtrInitProducerIDRequest() }},
+		{key: 22, min: 0, max: 5, grants: []grant{cluster1(mayIdempotentWrite)}, request: func(*scene, string, string) kmsg.Request {
+			return kmsg.NewPtrInitProducerIDRequest()
 		}},
-		{key: 22, min: 0, max: 5, grants: []grant{{op: mayRead, on: onTopic}, {op: mayWrite, on: onTopic}}, request: func(*scene, string, string) kmsg.Request { return kmsg.NewPtrInitProducerIDRequest() }},
-		{key: 22, min: 0, max: 5, grants: []grant{cluster1(mayIdempotentWrite)}, request: func(*scene, string, string) kmsg.Request { return kmsg.NewPtrInitProducerIDRequest() }},
 		{key: 23, min: 2, max: 4, at: leaderOf, grants: []grant{{op: mayDescribe, on: onTopic}}, request: func(_ *scene, topic, _ string) kmsg.Request {
 			req := epochEnds(topic, 0, -1, 1000)
 			req.Topics = append(req.Topics, epochEnds(topic+"-missing", 0, -1, 1000).Topics...)
 			return req
 		}},
-		{key: 61, min: 0, max: 0, at: leaderOf, grants: []grant{{op: mayDescribe, on: onTopic}, {op: mayRead, on: onTopic}}, request: func(_ *scene, topic, _ string) kmsg.Request {
-			req := kmsg.NewPtrDescribeProducersRequest()
-			req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: topic, Partitions: []int32{0}}, {Topic: topic + "-missing", Partitions: []int32{0}}}
-			return req
-		}},
+		{key: 61, min: 0, max: 0, at: leaderOf, grants: []grant{{op: mayDescribe, on: onTopic}, {op: mayRead, on: onTopic}},
+			request: func(_ *scene, topic, _ string) kmsg.Request {
+				req := kmsg.NewPtrDescribeProducersRequest()
+				req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: topic, Partitions: []int32{0}}, {Topic: topic + "-missing", Partitions: []int32{0}}}
+				return req
+			}},
 	}
 }
 
@@ -372,17 +408,21 @@ func dataProbes() []probe {
 func groupProbes() []probe {
 	topics := func(topic string) []string { return []string{topic, topic + "-missing"} }
 	return []probe{
-		{key: 8, min: 2, max: 10, at: coordinatorOf, grants: []grant{{op: mayDescribe, on: onGroup}, {op: mayRead, on: onGroup}, {op: mayRead, on: onTopic}}, request: func(s *scene, topic, group string) kmsg.Request {
+		{key: 8, min: 2, max: 10, at: coordinatorOf, grants: []grant{{op: mayDescribe, on: onGroup},
+			{op: mayRead, on: onGroup}, {op: mayRead, on: onTopic}}, request: func(s *scene, topic, group string) kmsg.Request {
 			req := kmsg.NewPtrOffsetCommitRequest()
 			req.Group, req.Generation = group, -1
 			for _, name := range topics(topic) {
 				p := kmsg.NewOffsetCommitRequestTopicPartition()
 				p.Offset = 1
-				req.Topics = append(req.Topics, kmsg.OffsetCommitRequestTopic{Topic: name, TopicID: s.topics[name], Partitions: []kmsg.OffsetCommitRequestTopicPartition{p}})
+				req.Topics = append(req.Topics, kmsg.OffsetCommitRequestTopic{
+					Topic: name, TopicID: s.topics[name], Partitions: []kmsg.OffsetCommitRequestTopicPartition{p},
+				})
 			}
 			return req
 		}},
-		{key: 9, min: 1, max: 10, at: coordinatorOf, grants: []grant{{op: mayDescribe, on: onGroup}, {op: mayDescribe, on: onTopic}}, request: func(s *scene, topic, group string) kmsg.Request {
+		{key: 9, min: 1, max: 10, at: coordinatorOf, grants: []grant{{op: mayDescribe, on: onGroup},
+			{op: mayDescribe, on: onTopic}}, request: func(s *scene, topic, group string) kmsg.Request {
 			req := kmsg.NewPtrOffsetFetchRequest()
 			g := kmsg.NewOffsetFetchRequestGroup()
 			req.Group, g.Group, g.MemberEpoch = group, group, -1
@@ -398,33 +438,39 @@ func groupProbes() []probe {
 			req.CoordinatorKey, req.CoordinatorKeys = group, []string{group}
 			return req
 		}},
-		{key: 11, min: 0, max: 9, at: coordinatorOf, grants: []grant{{op: mayDescribe, on: onGroup}}, request: func(_ *scene, _, group string) kmsg.Request { return joinOf(group, "x", nil) }},
-		{key: 12, min: 0, max: 4, at: coordinatorOf, grants: []grant{{op: mayDescribe, on: onGroup}, {op: mayRead, on: onGroup}}, request: func(_ *scene, _, group string) kmsg.Request {
-			req := kmsg.NewPtrHeartbeatRequest()
-			req.Group, req.MemberID = group, "x"
-			return req
-		}},
-		{key: 13, min: 0, max: 5, at: coordinatorOf, grants: []grant{{op: mayDescribe, on: onGroup}, {op: mayRead, on: onGroup}}, request: func(_ *scene, _, group string) kmsg.Request {
-			req := kmsg.NewPtrLeaveGroupRequest()
-			req.Group, req.MemberID, req.Members = group, "x", []kmsg.LeaveGroupRequestMember{{MemberID: "x"}}
-			return req
-		}},
-		{key: 14, min: 0, max: 5, at: coordinatorOf, grants: []grant{{op: mayDescribe, on: onGroup}, {op: mayRead, on: onGroup}}, request: func(_ *scene, _, group string) kmsg.Request {
-			req := kmsg.NewPtrSyncGroupRequest()
-			req.Group, req.MemberID, req.ProtocolType, req.Protocol = group, "x", ptr("consumer"), ptr("range")
-			return req
-		}},
+		{key: 11, min: 0, max: 9, at: coordinatorOf, grants: []grant{{op: mayDescribe, on: onGroup}},
+			request: func(_ *scene, _, group string) kmsg.Request { return joinOf(group, "x", nil) }},
+		{key: 12, min: 0, max: 4, at: coordinatorOf, grants: []grant{{op: mayDescribe, on: onGroup}, {op: mayRead, on: onGroup}},
+			request: func(_ *scene, _, group string) kmsg.Request {
+				req := kmsg.NewPtrHeartbeatRequest()
+				req.Group, req.MemberID = group, "x"
+				return req
+			}},
+		{key: 13, min: 0, max: 5, at: coordinatorOf, grants: []grant{{op: mayDescribe, on: onGroup}, {op: mayRead, on: onGroup}},
+			request: func(_ *scene, _, group string) kmsg.Request {
+				req := kmsg.NewPtrLeaveGroupRequest()
+				req.Group, req.MemberID, req.Members = group, "x", []kmsg.LeaveGroupRequestMember{{MemberID: "x"}}
+				return req
+			}},
+		{key: 14, min: 0, max: 5, at: coordinatorOf, grants: []grant{{op: mayDescribe, on: onGroup}, {op: mayRead, on: onGroup}},
+			request: func(_ *scene, _, group string) kmsg.Request {
+				req := kmsg.NewPtrSyncGroupRequest()
+				req.Group, req.MemberID, req.ProtocolType, req.Protocol = group, "x", ptr("consumer"), ptr("range")
+				return req
+			}},
 		{key: 15, min: 0, max: 6, at: coordinatorOf, grants: []grant{{op: mayRead, on: onGroup}}, request: func(_ *scene, _, group string) kmsg.Request {
 			req := kmsg.NewPtrDescribeGroupsRequest()
 			req.Groups, req.IncludeAuthorizedOperations = []string{group}, true
 			return req
 		}},
-		{key: 42, min: 0, max: 3, at: coordinatorOf, grants: []grant{{op: mayRead, on: onGroup}, {op: mayDelete, on: onGroup}}, request: func(_ *scene, _, group string) kmsg.Request {
-			req := kmsg.NewPtrDeleteGroupsRequest()
-			req.Groups = []string{group}
-			return req
-		}},
-		{key: 47, min: 0, max: 0, at: coordinatorOf, grants: []grant{{op: mayRead, on: onGroup}, {op: mayDelete, on: onGroup}, {op: mayRead, on: onTopic}}, request: func(_ *scene, topic, group string) kmsg.Request {
+		{key: 42, min: 0, max: 3, at: coordinatorOf, grants: []grant{{op: mayRead, on: onGroup}, {op: mayDelete, on: onGroup}},
+			request: func(_ *scene, _, group string) kmsg.Request {
+				req := kmsg.NewPtrDeleteGroupsRequest()
+				req.Groups = []string{group}
+				return req
+			}},
+		{key: 47, min: 0, max: 0, at: coordinatorOf, grants: []grant{{op: mayRead, on: onGroup},
+			{op: mayDelete, on: onGroup}, {op: mayRead, on: onTopic}}, request: func(_ *scene, topic, group string) kmsg.Request {
 			req := kmsg.NewPtrOffsetDeleteRequest()
 			req.Group = group
 			for _, name := range topics(topic) {
@@ -432,11 +478,12 @@ func groupProbes() []probe {
 			}
 			return req
 		}},
-		{key: 68, min: 0, max: 1, at: coordinatorOf, grants: []grant{{op: mayDescribe, on: onGroup}, {op: mayRead, on: onGroup}}, request: func(_ *scene, topic, group string) kmsg.Request {
-			req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-			req.Group, req.MemberID, req.MemberEpoch, req.SubscribedTopicNames = group, "x", 5, []string{topic}
-			return req
-		}},
+		{key: 68, min: 0, max: 1, at: coordinatorOf, grants: []grant{{op: mayDescribe, on: onGroup}, {op: mayRead, on: onGroup}},
+			request: func(_ *scene, topic, group string) kmsg.Request {
+				req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
+				req.Group, req.MemberID, req.MemberEpoch, req.SubscribedTopicNames = group, "x", 5, []string{topic}
+				return req
+			}},
 		{key: 69, min: 0, max: 1, at: coordinatorOf, grants: []grant{{op: mayDescribe, on: onGroup}}, request: func(_ *scene, _, group string) kmsg.Request {
 			req := kmsg.NewPtrConsumerGroupDescribeRequest()
 			req.Groups, req.IncludeAuthorizedOperations = []string{group}, true

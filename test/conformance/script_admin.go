@@ -296,7 +296,8 @@ func incrementalCases() []testCase {
 			s.remain("before it is checked", topic)
 			s.ask("only checked", 1, checked)
 			s.remain("after it was checked", topic)
-			for name, bad := range map[string]edit{"a bad value": {0, "segment.ms", ptr("x")}, "an unknown name": {0, "no.such", ptr("5")}, "null": {0, "segment.ms", nil},
+			for name, bad := range map[string]edit{"a bad value": {0, "segment.ms", ptr("x")},
+				"an unknown name": {0, "no.such", ptr("5")}, "null": {0, "segment.ms", nil},
 				"append to what is no list": {2, "segment.ms", ptr("1")}} {
 				checked := of(topicType, topic, bad)
 				checked.ValidateOnly = true
@@ -316,7 +317,8 @@ func incrementalCases() []testCase {
 			s.ask("contradicting each other", 1, of(topicType, topic, edit{0, "min.compaction.lag.ms", ptr("100")}, edit{0, "max.compaction.lag.ms", ptr("50")}))
 			s.ask("min.insync.replicas above the replicas", 1, of(topicType, topic, edit{0, "min.insync.replicas", ptr("9")}))
 			s.ask("min.insync.replicas below 1", 1, of(topicType, topic, edit{0, "min.insync.replicas", ptr("0")}))
-			s.ask("levels", 1, of(topicType, topic, edit{0, "compression.gzip.level", ptr("9")}, edit{0, "compression.lz4.level", ptr("17")}, edit{0, "compression.zstd.level", ptr("22")}))
+			s.ask("levels", 1, of(topicType, topic, edit{0, "compression.gzip.level", ptr("9")},
+				edit{0, "compression.lz4.level", ptr("17")}, edit{0, "compression.zstd.level", ptr("22")}))
 			for name, value := range map[string]string{"compression.gzip.level": "0", "compression.lz4.level": "18", "compression.zstd.level": "23"} {
 				s.ask(name+"="+value, 1, of(topicType, topic, edit{0, name, &value}))
 			}

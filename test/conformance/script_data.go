@@ -62,7 +62,8 @@ func produceCases() []testCase {
 		{name: "two batches", play: one(nil, sends("at once", -1, func() []byte { return append(plain(), plain()...) }))},
 		{name: "no records", play: one(nil, sends("empty", -1, func() []byte { return []byte{} }))},
 		{name: "half a batch", play: one(nil, sends("cut", -1, func() []byte { b := plain(); return b[:len(b)-4] }))},
-		{name: "too large", play: one([]string{"max.message.bytes", "200"}, sends("300 bytes", -1, func() []byte { return batch(nil, string(make([]byte, 300))) }), sends("small", -1, plain))},
+		{name: "too large", play: one([]string{"max.message.bytes", "200"},
+			sends("300 bytes", -1, func() []byte { return batch(nil, string(make([]byte, 300))) }), sends("small", -1, plain))},
 		{name: "time", play: one([]string{"message.timestamp.after.max.ms", "1000"}, sends("two hours ahead", -1, func() []byte {
 			b := record.NewBuilder()
 			b.Add(time.Now().Add(2*time.Hour).UnixMilli(), nil, []byte("later"))
@@ -77,7 +78,8 @@ func produceCases() []testCase {
 		{name: "epochs", play: one(nil, sends("first", -1, id(5, 0, "a")), sends("lower epoch", -1, id(4, 1, "x")), sends("higher, not from 0", -1, id(6, 1, "x")),
 			sends("higher, from 0", -1, id(6, 0, "b")), sends("the old one again", -1, id(5, 1, "x")))},
 		{name: "unknown producer in the middle", play: one(nil, sends("sequence 100", -1, id(0, 100, "a")), sends("101", -1, id(0, 101, "b")))},
-		{name: "old duplicates", play: one(nil, sends("0", -1, id(0, 0, "a")), sends("1", -1, id(0, 1, "a")), sends("2", -1, id(0, 2, "a")), sends("3", -1, id(0, 3, "a")),
+		{name: "old duplicates", play: one(nil, sends("0", -1, id(0, 0, "a")), sends("1", -1, id(0, 1, "a")),
+			sends("2", -1, id(0, 2, "a")), sends("3", -1, id(0, 3, "a")),
 			sends("4", -1, id(0, 4, "a")), sends("5", -1, id(0, 5, "a")), sends("0 again", -1, id(0, 0, "a")), sends("1 again", -1, id(0, 1, "a")))},
 		{name: "elsewhere", play: func(s *scene) {
 			topic := s.name("t")
@@ -215,7 +217,10 @@ func listOffsetsCases() []testCase {
 	specials := []struct {
 		name string
 		at   int64
-	}{{"latest", -1}, {"earliest", -2}, {"max timestamp", -3}, {"earliest local", -4}, {"latest tiered", -5}, {"earliest pending upload", -6}, {"unknown special", -7}}
+	}{
+		{"latest", -1}, {"earliest", -2}, {"max timestamp", -3}, {"earliest local", -4}, {"latest tiered", -5},
+		{"earliest pending upload", -6}, {"unknown special", -7},
+	}
 	return []testCase{
 		{name: "special times", play: func(s *scene) {
 			topic := s.name("t")
@@ -240,7 +245,10 @@ func listOffsetsCases() []testCase {
 			for _, x := range []struct {
 				name string
 				at   int64
-			}{{"0", 0}, {"the first", 1000}, {"between records", 1500}, {"within a batch", 3000}, {"between batches", 5000}, {"the last", 11_000}, {"past the last", 11_001}} {
+			}{
+				{"0", 0}, {"the first", 1000}, {"between records", 1500}, {"within a batch", 3000},
+				{"between batches", 5000}, {"the last", 11_000}, {"past the last", 11_001},
+			} {
 				s.ask(x.name, leader, s.listOf(topic, 0, x.at))
 			}
 		}},

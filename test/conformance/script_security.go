@@ -46,7 +46,8 @@ func securityAPIs() []api {
 // invalid.
 var aclElements = map[string][4]int8{
 	"anything": {1, 1, 1, 1}, "a topic": {2, 3, 3, 3}, "the last of each": {6, 4, 12, 3}, "type 0": {0, 1, 1, 1}, "pattern 0": {1, 0, 1, 1},
-	"operation 0": {1, 1, 0, 1}, "permission 0": {1, 1, 1, 0}, "type 99": {99, 1, 1, 1}, "pattern 9": {1, 9, 1, 1}, "operation 99": {1, 1, 99, 1}, "permission -1": {1, 1, 1, -1},
+	"operation 0": {1, 1, 0, 1}, "permission 0": {1, 1, 1, 0}, "type 99": {99, 1, 1, 1}, "pattern 9": {1, 9, 1, 1},
+	"operation 99": {1, 1, 99, 1}, "permission -1": {1, 1, 1, -1},
 }
 
 func describeACLsCases() []testCase {
@@ -211,7 +212,10 @@ func authenticateCases() []testCase {
 
 func alterUsersCases() []testCase {
 	user := func(name string, mechanism int8, iterations int32) kmsg.AlterUserSCRAMCredentialsRequestUpsertion {
-		return kmsg.AlterUserSCRAMCredentialsRequestUpsertion{Name: name, Mechanism: mechanism, Iterations: iterations, Salt: []byte("salt"), SaltedPassword: make([]byte, 32*min(mechanism, 2))}
+		return kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
+			Name: name, Mechanism: mechanism, Iterations: iterations, Salt: []byte("salt"),
+			SaltedPassword: make([]byte, 32*min(mechanism, 2)),
+		}
 	}
 	gone := func(name string, mechanism int8) kmsg.AlterUserSCRAMCredentialsRequestDeletion {
 		return kmsg.AlterUserSCRAMCredentialsRequestDeletion{Name: name, Mechanism: mechanism}

@@ -194,7 +194,8 @@ func (s *scene) accompany(c *consumer, id, topic string) consumer {
 	s.spaced()
 	first, stays := c.epoch, int32(0)
 	until(func() bool {
-		if resp := s.beat(c, s.owning(beatOf(*c), topic, stays)); resp.Assignment != nil && len(resp.Assignment.Topics) == 1 && len(resp.Assignment.Topics[0].Partitions) == 1 {
+		if resp := s.beat(c, s.owning(beatOf(*c), topic, stays)); resp.Assignment != nil &&
+			len(resp.Assignment.Topics) == 1 && len(resp.Assignment.Topics[0].Partitions) == 1 {
 			stays = resp.Assignment.Topics[0].Partitions[0]
 		}
 		s.beat(&d, beatOf(d))

@@ -224,7 +224,10 @@ func deleteStartsCases() []testCase {
 
 // shareProbes has the requests about share groups for the script of permissions.
 func shareProbes() []probe {
-	grants := []grant{{op: mayDescribe, on: onGroup}, {op: mayRead, on: onGroup}, {op: mayDelete, on: onGroup}, {op: mayDescribe, on: onTopic}, {op: mayRead, on: onTopic}}
+	grants := []grant{
+		{op: mayDescribe, on: onGroup}, {op: mayRead, on: onGroup}, {op: mayDelete, on: onGroup},
+		{op: mayDescribe, on: onTopic}, {op: mayRead, on: onTopic},
+	}
 	of := func(key, min, max int16, at place3, prepare func(*queue), request func(*queue) kmsg.Request) probe {
 		var q *queue
 		return probe{key: key, min: min, max: max, at: at, grants: grants, request: func(s *scene, topic, group string) kmsg.Request {

@@ -204,7 +204,9 @@ func (a *app) offsets() {
 
 func (a *app) described() {
 	describe := func(step, group string) {
-		a.ask(step, a.coordinator(group), &kmsg.StreamsGroupDescribeRequest{Groups: []string{group}, IncludeAuthorizedOperations: true, IncludeTopologyDescription: true})
+		a.ask(step, a.coordinator(group), &kmsg.StreamsGroupDescribeRequest{
+			Groups: []string{group}, IncludeAuthorizedOperations: true, IncludeTopologyDescription: true,
+		})
 	}
 	describe("unknown", a.id)
 	describe("without a name", "")
@@ -213,7 +215,9 @@ func (a *app) described() {
 	a.topic(a.name("log"), 2)
 	time.Sleep(a.afterthought / 3)
 	req := a.joining("one")
-	req.Topology.Subtopologies[0].StateChangelogTopics = []kmsg.TopicInfo{{Topic: a.name("log"), Configs: []kmsg.TopicInfoConfig{{Key: "cleanup.policy", Value: "compact"}}}}
+	req.Topology.Subtopologies[0].StateChangelogTopics = []kmsg.TopicInfo{
+		{Topic: a.name("log"), Configs: []kmsg.TopicInfoConfig{{Key: "cleanup.policy", Value: "compact"}}},
+	}
 	req.InstanceID, req.RackID, req.UserEndpoint = ptr("instance"), ptr("rack"), &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: "here", Port: 80}
 	req.ClientTags = []kmsg.StreamsGroupHeartbeatRequestClientTag{{Key: "zone", Value: "a"}}
 	req.TaskOffsets, req.TaskEndOffsets = []kmsg.TaskOffset{{SubtopologyID: "0", Offset: 3}}, []kmsg.TaskOffset{{SubtopologyID: "0", Offset: 4}}
@@ -242,7 +246,10 @@ func streamsProbes() []probe {
 		s.must(s.coordinator(group), streamsJoin(group, "one", topic))
 		return &kmsg.StreamsGroupDescribeRequest{Groups: []string{group}, IncludeAuthorizedOperations: true}
 	}
-	grants := []grant{{op: mayDescribe, on: onGroup}, {op: mayRead, on: onGroup}, {op: mayDescribe, on: onTopic}, {mayDescribe, onTopic, changelog}, {op: mayRead, on: onTopic}}
+	grants := []grant{
+		{op: mayDescribe, on: onGroup}, {op: mayRead, on: onGroup}, {op: mayDescribe, on: onTopic},
+		{mayDescribe, onTopic, changelog}, {op: mayRead, on: onTopic},
+	}
 	return []probe{
 		{key: 88, min: 0, max: 1, at: coordinatorOf, grants: grants, request: join},
 		{key: 89, min: 0, max: 1, at: coordinatorOf, grants: grants[:3], request: describe},

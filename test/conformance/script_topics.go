@@ -242,7 +242,8 @@ func createPartitionsCases() []testCase {
 		checked := of(topic, 4)
 		checked.ValidateOnly = true
 		s.ask("only checked", 1, checked)
-		for name, r := range map[string]*kmsg.CreatePartitionsRequest{"fewer": of(topic, 1), "as many": of(topic, 2), "none": of(topic, 0), "assigned": of(topic, 3, []int32{1, 2, 3}),
+		for name, r := range map[string]*kmsg.CreatePartitionsRequest{"fewer": of(topic, 1),
+			"as many": of(topic, 2), "none": of(topic, 0), "assigned": of(topic, 3, []int32{1, 2, 3}),
 			"assigned to a stranger": of(topic, 3, []int32{1, 2, 99}), "assigned too few": of(topic, 5, []int32{1, 2, 3}), "no such topic": of(s.name("none"), 3)} {
 			r.ValidateOnly = true
 			s.ask(name+", only checked", 1, r)

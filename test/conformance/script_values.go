@@ -11,8 +11,10 @@ import (
 )
 
 // probes are values that a config may accept or refuse.
-var probes = []string{"", " ", "x", "true", "TRUE", " false ", "1.5", "1e3", "-1", "-2", "-3", "0", "1", " 7 ", "+7", "07", "1_000", "4", "9", "10", "17", "18", "22", "23", "-131072", "-131073",
-	"13", "14", "60000", "1048575", "1048576", "2147483647", "2147483648", "-2147483648", "-2147483649", "9223372036854775807", "9223372036854775808", "-9223372036854775808",
+var probes = []string{"", " ", "x", "true", "TRUE", " false ", "1.5", "1e3", "-1", "-2", "-3", "0", "1",
+	" 7 ", "+7", "07", "1_000", "4", "9", "10", "17", "18", "22", "23", "-131072", "-131073",
+	"13", "14", "60000", "1048575", "1048576", "2147483647", "2147483648", "-2147483648", "-2147483649",
+	"9223372036854775807", "9223372036854775808", "-9223372036854775808",
 	"0.5", "-0.5", "1.0", "1.01", "NaN", "Infinity", "-0",
 	"delete", "compact", "compact,delete", "delete,delete", "delete,", ",", "DELETE", " compact , delete ", "none", "compact,none",
 	"producer", "uncompressed", "gzip", "snappy", "lz4", "zstd", "ZSTD", "CreateTime", "LogAppendTime", "createtime",
@@ -22,7 +24,8 @@ var probes = []string{"", " ", "x", "true", "TRUE", " false ", "1.5", "1e3", "-1
 // login modules define the valid values of such a config, and not the broker, so these are left out
 // here. script_access.go tests their effects.
 func ofAccess(name string) bool {
-	return slices.Contains([]string{config.AuthorizerMode, config.AuthorizerClass, config.SuperUsers, config.AllowWithoutACL, config.SASLMechanisms, config.MaxReauthenticated}, name)
+	return slices.Contains([]string{config.AuthorizerMode, config.AuthorizerClass, config.SuperUsers,
+		config.AllowWithoutACL, config.SASLMechanisms, config.MaxReauthenticated}, name)
 }
 
 // valueCases tests every topic config, and every broker config that can change at run time, with

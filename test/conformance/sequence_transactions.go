@@ -125,7 +125,9 @@ func (p *transactionPlay) do(client, verb string, args []string) string {
 	case "commits-offsets":
 		req := kmsg.NewPtrTxnOffsetCommitRequest()
 		req.TransactionalID, req.Group, req.ProducerID, req.ProducerEpoch, req.Generation = t.id, p.group, t.pid, t.epoch, -1
-		req.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: p.topic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: int64(number(args[0])), LeaderEpoch: -1}}}}
+		req.Topics = []kmsg.TxnOffsetCommitRequestTopic{
+			{Topic: p.topic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: int64(number(args[0])), LeaderEpoch: -1}}},
+		}
 		return p.t.call(client, func() int32 { return p.t.coordinator(p.group) }, at(req, version(3, 5)), codeOf)
 	case "commits", "aborts":
 		return p.t.call(client, p.coordinator, at(t.ending(verb == "commits"), version(3, 5)), func(r kmsg.Response) string {

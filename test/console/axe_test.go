@@ -62,8 +62,12 @@ func secure(t *testing.T, cl *kgo.Client) {
 	t.Helper()
 	c := &uiclient.Cluster{Client: cl, Admin: kadm.NewClient(cl), Timeout: bound, Note: func(string) {}}
 	trial, rate := config.AuthorizerTrial, 1e6
-	read := auth.ACL{Resource: auth.Resource{Type: auth.Topic, Name: "orders", Pattern: auth.Literal}, Principal: "User:ann", Host: "*", Operation: auth.Read, Permission: auth.Deny}
-	for _, err := range []error{c.SetPassword(t.Context(), "ann", "correct horse"), c.Configure(t.Context(), "", config.AuthorizerMode, &trial), c.CreateACLs(t.Context(), []auth.ACL{read}),
+	read := auth.ACL{
+		Resource: auth.Resource{Type: auth.Topic, Name: "orders", Pattern: auth.Literal}, Principal: "User:ann",
+		Host: "*", Operation: auth.Read, Permission: auth.Deny,
+	}
+	for _, err := range []error{c.SetPassword(t.Context(), "ann", "correct horse"),
+		c.Configure(t.Context(), "", config.AuthorizerMode, &trial), c.CreateACLs(t.Context(), []auth.ACL{read}),
 		c.SetQuotas(t.Context(), uiclient.Entity{"user": nil}, map[string]*float64{"producer_byte_rate": &rate})} {
 		if err != nil {
 			t.Fatal(err)

@@ -60,7 +60,10 @@ func TestBudget(t *testing.T) {
 	}
 	web := &http.Client{Transport: &http.Transport{DisableCompression: true}}
 	defer web.CloseIdleConnections()
-	for _, path := range []string{"/", "/topics", "/topics?find=team007", "/topic?name=large", "/topic?name=large&find=%22id%22:999000,", "/groups", "/nodes", "/moves"} {
+	for _, path := range []string{
+		"/", "/topics", "/topics?find=team007", "/topic?name=large", "/topic?name=large&find=%22id%22:999000,",
+		"/groups", "/nodes", "/moves",
+	} {
 		const rounds = 10
 		var cpu, took time.Duration
 		var bytes int64

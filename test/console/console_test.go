@@ -94,7 +94,10 @@ func TestPagesWithoutJavaScript(t *testing.T) {
 	write(t, cl, &kgo.Record{Topic: "orders", Value: []byte("hello")})
 	p := startBrowser(t).tab(t, 360, true, false)
 	p.open(t, "http://"+n.AdminAddr()+"/topic?name=orders")
-	for path, want := range map[string]string{"/": "All is well", "/topics": "orders", "/topic?name=orders": "hello", "/nodes": "Yes", "/access": "ACLs are off"} {
+	for path, want := range map[string]string{
+		"/": "The cluster is healthy", "/topics": "orders", "/topic?name=orders": "hello", "/nodes": "Yes",
+		"/access": "ACLs are off",
+	} {
 		p.open(t, "http://"+n.AdminAddr()+path)
 		var out struct{ OuterHTML string }
 		var doc struct{ Root struct{ NodeID int } }
@@ -112,7 +115,9 @@ func TestRecordsOpenAndTablesSortWithoutJavaScript(t *testing.T) {
 		return
 	}
 	n := nodes(t, 1)[0]
-	write(t, client(t, n), &kgo.Record{Topic: "a"}, &kgo.Record{Topic: "b"}, &kgo.Record{Topic: "b", Key: []byte(strings.Repeat("k", 500)), Value: []byte(`{"id":1}`)})
+	write(t, client(t, n), &kgo.Record{Topic: "a"}, &kgo.Record{Topic: "b"}, &kgo.Record{
+		Topic: "b", Key: []byte(strings.Repeat("k", 500)), Value: []byte(`{"id":1}`),
+	})
 	p := startBrowser(t).tab(t, 360, false, false)
 	p.open(t, "http://"+n.AdminAddr()+"/topics")
 	p.clickUntil(t, `a[href="?sort=-records"]`, `document.querySelector("tbody tr").dataset.key === "b"`)
@@ -138,7 +143,8 @@ func TestNothingInARecordRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := startBrowser(t).tab(t, 360, false, true)
-	for _, path := range []string{"/", "/topics", "/topic?name=t", "/topic/partitions?name=t", "/topic/settings?name=t", "/record?name=t&partition=0&offset=0", "/groups", "/group?name=" + url.QueryEscape(evil),
+	for _, path := range []string{"/", "/topics", "/topic?name=t", "/topic/partitions?name=t",
+		"/topic/settings?name=t", "/record?name=t&partition=0&offset=0", "/groups", "/group?name=" + url.QueryEscape(evil),
 		"/group/offsets?to=end&name=" + url.QueryEscape(evil), "/nodes", "/moves", "/access", "/transactions?all=1", "/settings", "/find?q=img"} {
 		p.open(t, "http://"+n.AdminAddr()+path)
 		p.until(t, `document.querySelector("main") !== null`)
@@ -231,7 +237,8 @@ func fill(t *testing.T, cl *kgo.Client) {
 		who := people[i*i%len(people)]
 		at := now.Add(-time.Duration(400-i) * 1743 * time.Millisecond)
 		cl.Produce(t.Context(), &kgo.Record{Topic: "orders", Key: []byte(who), Timestamp: at,
-			Value: fmt.Appendf(nil, `{"id":%d,"customer":{"id":%d,"name":"%s"},"item":"%s","sum":%d.50,"currency":"EUR"}`, 904411+i, 4700+i%len(people), who, goods[i%len(goods)], 4+i*7%60)}, nil)
+			Value: fmt.Appendf(nil, `{"id":%d,"customer":{"id":%d,"name":"%s"},"item":"%s","sum":%d.50,"currency":"EUR"}`,
+				904411+i, 4700+i%len(people), who, goods[i%len(goods)], 4+i*7%60)}, nil)
 		cl.Produce(t.Context(), &kgo.Record{Topic: "payments", Key: []byte(who), Timestamp: at, Value: fmt.Appendf(nil, `{"order":%d,"paid":true}`, 904411+i)}, nil)
 	}
 	if err := cl.Flush(t.Context()); err != nil {

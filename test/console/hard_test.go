@@ -143,7 +143,7 @@ func TestPagesWhileANodeHangs(t *testing.T) {
 	for _, path := range everyPage("orders") {
 		p.open(t, addr+path)
 		if path != "/nothing" {
-			p.until(t, `document.querySelector("main") && !document.body.innerText.includes("That did not work")`)
+			p.until(t, `document.querySelector("main") && !document.body.innerText.includes("The request failed")`)
 		}
 	}
 	if err := c.Nodes[2].Signal(syscall.SIGCONT); err != nil {
@@ -203,9 +203,9 @@ func TestTwoOperatorsDoTheSameThing(t *testing.T) {
 		for i, who := range []*tab{ann.tab, bob} {
 			who.eval(t, `(() => { const typed = document.querySelector("[name=typed]"); if (typed) typed.value = "orders"; document.querySelector("form.confirm button.main").click(); })()`)
 			if i == 0 {
-				who.until(t, `document.querySelector("form.confirm") === null && !document.body.innerText.includes("That did not work")`)
+				who.until(t, `document.querySelector("form.confirm") === null && !document.body.innerText.includes("The request failed")`)
 			} else {
-				who.until(t, `document.body.innerText.includes("That did not work") && /has changed|no topic/.test(document.body.innerText)`)
+				who.until(t, `document.body.innerText.includes("The request failed") && /has changed|no topic/.test(document.body.innerText)`)
 			}
 		}
 	}
@@ -288,7 +288,7 @@ func TestMovingOffsetsByKeyboard(t *testing.T) {
 		t.Fatalf("Tab does not reach %q", text)
 	}
 	p.open(t, p.addr+"/group?name=billing")
-	tabTo("Move offsets")
+	tabTo("Reset offsets")
 	p.keys(t, "", "Enter")
 	p.until(t, `document.activeElement.name === "to"`)
 	p.keys(t, "end", "Enter")

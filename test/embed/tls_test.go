@@ -1,5 +1,5 @@
-// Package embed tests what programs with a broker of their own rely on, and package chronik can't
-// test itself: it imports too little of the rest.
+// Package embed tests what programs with an embedded broker rely on. Package chronik can't test this
+// itself, because it imports too few of the other packages.
 package embed
 
 import (

@@ -94,8 +94,8 @@ func TestForeignPagesChangeNothing(t *testing.T) {
 			rebound.with("User-Agent", "Mozilla/5.0").want(c.line, "", 421)
 			continue
 		}
-		s.with("Origin", "http://foreign.example").want(c.line, c.body, 403, "other sites")
-		s.with("Sec-Fetch-Site", "same-site").want(c.line, c.body, 403, "other sites")
+		s.with("Origin", "http://foreign.example").want(c.line, c.body, 403, "cross-origin")
+		s.with("Sec-Fetch-Site", "same-site").want(c.line, c.body, 403, "cross-origin")
 		rebound.with("Origin", "http://foreign.example").want(c.line, c.body, 421)
 	}
 	s.want("GET /topics/new/records", "", 404) // Any page can make a browser send this.

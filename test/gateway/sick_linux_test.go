@@ -17,7 +17,7 @@ func TestASickNodeServesItsClientsAndSendsThemOn(t *testing.T) {
 	sick := s.at(0)
 	sick.gets("POST /groups/g/take?topic=t")
 	next := sick.follow("/topics/t/records")
-	watcher := sick // The others' connection stays from before the sickness.
+	watcher := sick // The others' connection stays from before the node was degraded.
 	watcher.http = &http.Client{Transport: &http.Transport{}}
 	sick.want("GET /topics", "", 200)
 	repeat(t, func(int) { // The node gets a small part of a processor.

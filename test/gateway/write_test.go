@@ -82,7 +82,7 @@ func TestBadRequestsWriteNothing(t *testing.T) {
 		{"POST /topics/t/records?partition=2", "x", 404, "40402"},
 		{"POST /topics/t/records?key=a&time=+30d", "x", 422, "timestamp"},
 		{"POST /topics/t/records?input=json", `{"key":"a","value":"b"} {"valeu":"b"}`, 400, "record 2"},
-		{"POST /topics/t/records?input=json", `{"key":"a","value":"b"}}`, 400, "goes on"},
+		{"POST /topics/t/records?input=json", `{"key":"a","value":"b"}}`, 400, "unexpected data"},
 		{"POST /topics/t/records?input=json", "{\"value\":\"\xff\"}", 400, "UTF-8"},
 		{"POST /topics/t/records?input=lines", strings.Repeat("x\n", 100_001), 413, "100000 records"},
 		{"POST /topics/t/records", strings.Repeat("x", 16<<20+1), 413, "16 MiB"},
@@ -98,7 +98,7 @@ func TestBadRequestsWriteNothing(t *testing.T) {
 		{"GET /topics/none/records", "", 404, "40401"},
 		{"GET /topics/t/partitions/2", "", 404, "40402"},
 		{"GET /topics/t/records?cursor=", "", 400, "empty"},
-		{"GET /topics/t/records?cursor=null", "", 400, "damaged"},
+		{"GET /topics/t/records?cursor=null", "", 400, "cursor is invalid"},
 		{"GET /topics/t/records?wait=31s", "", 400, "30s"},
 		{"GET /topics/t/records?from=1769860800", "", 400, "beyond the end"},
 		{"POST /groups/g/take", "", 400, "topic"},
@@ -118,7 +118,7 @@ func TestBadRequestsWriteNothing(t *testing.T) {
 	s.with("Content-Encoding", "br").want("POST /topics/t/records", "x", 415, "gzip")
 	packed, whole := s.with("Content-Encoding", "gzip"), zipped("some text")
 	packed.want("POST /topics/t/records?key=a", whole[:len(whole)-3], 400, "incomplete")
-	packed.want("POST /topics/t/records", zipped(strings.Repeat("x", 17<<20)), 413, "after gzip")
+	packed.want("POST /topics/t/records", zipped(strings.Repeat("x", 17<<20)), 413, "after decompression")
 	s.gets("GET /topics/t/records?from=start")
 	s.eventually("all memory is free", func() bool { return s.metric("chronik_http_memory_bytes") == 0 })
 }
@@ -129,10 +129,10 @@ func TestOneRecordWithoutASchemaKeepsItsWholeRequestOut(t *testing.T) {
 	registry := site{t: t, urls: []string{"http://" + s.nodes[0].RegistryAddr()}, turn: s.turn, http: s.http}
 	registry.want("POST /subjects/t-value/versions", `{"schema":"\"int\""}`, 200, `"id":1`)
 	const valid = `{"records":[{"value":"AAAAAAEO","partition":0}`
-	s.want("POST /topics/t/records", "7", 422, "no schema's id")
-	s.want("POST /topics/t", valid+`,{"value":"AAAAAAIO","partition":1}]}`, 422, "record 2", "no version of")
+	s.want("POST /topics/t/records", "7", 422, "no schema id")
+	s.want("POST /topics/t", valid+`,{"value":"AAAAAAIO","partition":1}]}`, 422, "record 2", "not a version of")
 	s.want("POST /topics/t", valid+"]}", 200, `"offset":0`)
-	s.want("POST /topics/_schemas/records?key=a", "x", 400, "server's own")
+	s.want("POST /topics/_schemas/records?key=a", "x", 400, "is internal")
 }
 
 func TestACutBodyChangesNothing(t *testing.T) {

@@ -37,7 +37,7 @@ func TestPasswordsAndCertManagersSecretsForClientsOutside(t *testing.T) {
 	r.must(read + "--certs-dir public-ca -b kafka.$NS.test:9094 | sort -n | diff - <(seq 100)")
 	r.must(read + "--certs-dir ca -b kafka-1.$NS.test:9095 | sort -n | diff - <(seq 100)")
 	r.refused("chronik topic list --certs-dir ca -b kafka-1.$NS.test:9095")
-	r.eventually("kubectl logs orders-chronik-1 | grep 'before the client has logged in'")
+	r.eventually("kubectl logs orders-chronik-1 | grep 'before the client has authenticated'")
 
 	r.undisturbed(func() {
 		r.refused(upgrade+"--set nodes=2", "node 3 would be stopped")

@@ -32,7 +32,8 @@ type fault struct {
 
 // faults are made one after the other, each after the end of the one before.
 var faults = []fault{
-	{name: "groups read nothing while others write, and dead letters have no topic", fires: []string{"ChronikGroupFallsBehind", "ChronikQueueGrows", "ChronikDeadLettersWait"}, make: func(whole context.Context, r *run) (func() error, error) {
+	{name: "groups read nothing while others write, and dead letters have no topic", fires: []string{"ChronikGroupFallsBehind",
+		"ChronikQueueGrows", "ChronikDeadLettersWait"}, make: func(whole context.Context, r *run) (func() error, error) {
 		if err := r.reject(whole); err != nil {
 			return nil, err
 		}
@@ -55,9 +56,10 @@ var faults = []fault{
 			return errors.Join(err, <-done, r.commit("orders"), r.startQueue(whole, r.admin.ListEndOffsets))
 		}, nil
 	}},
-	{name: "a worker holds all locks of a queue with old jobs", fires: []string{"ChronikQueueAtLimit", "ChronikQueueLosesJobs"}, make: func(ctx context.Context, r *run) (func() error, error) {
-		return r.hoard(ctx)
-	}},
+	{name: "a worker holds all locks of a queue with old jobs", fires: []string{"ChronikQueueAtLimit", "ChronikQueueLosesJobs"},
+		make: func(ctx context.Context, r *run) (func() error, error) {
+			return r.hoard(ctx)
+		}},
 	{name: "a transaction is not ended", fires: []string{"ChronikTransactionHangs"}, make: func(ctx context.Context, r *run) (func() error, error) {
 		c, err := kgo.NewClient(kgo.SeedBrokers(r.Brokers()...), kgo.TransactionalID("hangs"))
 		if err != nil {
@@ -119,8 +121,9 @@ var faults = []fault{
 			c.PollFetches(ctx) // it gets nothing that can be read
 			return nil, nil
 		}},
-	{name: "nodes stand still again and again", fires: []string{"ChronikNodeStoodStill", "ChronikLeadersChange"}, lasts: []string{"ChronikNodeStoodStill", "ChronikLeadersChange"},
-		also: []string{"ChronikPartitionsUnderReplicated", "ChronikPartitionsLeaderless", "ChronikNoMetadataLeader", "ChronikNodeDown"},
+	{name: "nodes stand still again and again", fires: []string{"ChronikNodeStoodStill", "ChronikLeadersChange"},
+		lasts: []string{"ChronikNodeStoodStill", "ChronikLeadersChange"},
+		also:  []string{"ChronikPartitionsUnderReplicated", "ChronikPartitionsLeaderless", "ChronikNoMetadataLeader", "ChronikNodeDown"},
 		make: func(ctx context.Context, r *run) (func() error, error) {
 			for range 2 {
 				for _, n := range r.Nodes {
@@ -145,9 +148,10 @@ var faults = []fault{
 	{name: "a node runs for a tenth of the time", fires: []string{"ChronikNodeSick"},
 		also: []string{"ChronikNodeStoodStill", "ChronikLeadersChange", "ChronikPartitionsUnderReplicated", "ChronikNodeDown"},
 		make: func(ctx context.Context, r *run) (func() error, error) { return r.starve(ctx), nil }},
-	{name: "a node dies", fires: []string{"ChronikNodeDown", "ChronikPartitionsUnderReplicated", "ChronikPartitionsLeaderless"}, make: func(ctx context.Context, r *run) (func() error, error) {
-		return r.kill(ctx, r.Nodes[2])
-	}},
+	{name: "a node dies", fires: []string{"ChronikNodeDown", "ChronikPartitionsUnderReplicated", "ChronikPartitionsLeaderless"},
+		make: func(ctx context.Context, r *run) (func() error, error) {
+			return r.kill(ctx, r.Nodes[2])
+		}},
 	{name: "a majority of the nodes dies", fires: []string{"ChronikNodeDown", "ChronikNodeCutOff", "ChronikNoMetadataLeader", "ChronikPartitionsLeaderless"},
 		also: []string{"ChronikPartitionsUnderReplicated"}, make: func(ctx context.Context, r *run) (func() error, error) {
 			return r.kill(ctx, r.Nodes[1], r.Nodes[2])
@@ -176,7 +180,8 @@ func (r *run) starve(ctx context.Context) (end func() error) {
 
 // reject has the share group reject records, whose dead letters go to a topic that does not exist.
 func (r *run) reject(ctx context.Context) error {
-	set := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: shareGroup,
+	set := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: shareGroup,
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "errors.deadletterqueue.topic.name", Value: new("dlq.missing")}}}}}
 	if _, err := set.RequestWith(ctx, r.client); err != nil {
 		return err

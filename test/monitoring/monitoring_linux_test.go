@@ -149,7 +149,8 @@ func start(ctx context.Context, t *testing.T) *run {
 	}
 	r.single = harness.NewNode(harness.Config{Bin: bin, ID: 1, Kafka: fmt.Sprintf("127.0.0.1:%d", ports[0]), Admin: fmt.Sprintf("127.0.0.1:%d", ports[1]),
 		Dir: filepath.Join(r.disk, "data"), LogFile: filepath.Join(dir, "single.log"),
-		Flags: append(small, "--certs-dir", r.certs, "--max-connections-per-addr", fmt.Sprint(connectionsOfOne), "--wal-file-bytes", "32MiB", "--wal-max-bytes", "64MiB")})
+		Flags: append(small, "--certs-dir", r.certs, "--max-connections-per-addr", fmt.Sprint(connectionsOfOne),
+			"--wal-file-bytes", "32MiB", "--wal-max-bytes", "64MiB")})
 	t.Cleanup(r.single.Kill)
 	if err := r.single.Start(); err != nil {
 		t.Fatal(err)

@@ -1,4 +1,4 @@
-// Package mutants reads the planted bugs (mutants) in the folder patches and applies them to a copy
+// Package mutants reads the mutants (deliberate bugs) in the folder patches and applies them to a copy
 // of the module.
 //
 // A mutant is a text file, <id>.mutant. It describes the bug, and has the tests that must find it
@@ -21,7 +21,7 @@
 //
 //	title     the bug's effect
 //	area      the part of the system, by which make mutants LIST=1 sorts
-//	sample    yes for the few mutants that CI plants at every change
+//	sample    yes for the few mutants that CI applies at every change
 //	catch     a package, the tests in it that must fail, and the environment that they need
 //	file, in  where the lines that follow are
 //

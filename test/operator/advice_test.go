@@ -76,7 +76,7 @@ func (c *cluster) bringUp(nodes ...*harness.Node) {
 func TestAdviceForANodeThatIsGone(t *testing.T) {
 	long.Test(t)
 	c := advised(t, "1,2,3")
-	c.follow(c.advice("do not move by themselves", ""))
+	c.follow(c.advice("balancing is paused", ""))
 	c.must("chronik config alter brokers --set auto.partition.balance.absence.ms=2h")
 	c.Node(3).Kill()
 	advice := c.advice("node 3 .* can't be reached", "add a node")

@@ -93,7 +93,8 @@ func TestAClusterComesBackFromItsBucket(t *testing.T) {
 	t.Parallel()
 	urls := buckets(t)
 	page := func(heading string) string { return section(t, "backup.md", heading)[0] }
-	c := startNodes(t, 3, "--remote-url", urls[1], "--kafka-config", "remote.upload.interval.ms=1000", "--kafka-config", "remote.log.manager.task.interval.ms=1000")
+	c := startNodes(t, 3, "--remote-url", urls[1], "--kafka-config", "remote.upload.interval.ms=1000",
+		"--kafka-config", "remote.log.manager.task.interval.ms=1000")
 	c.must(section(t, "tiered.md", "## Enable tiered storage")[1], "cluster status", "cluster status || true")
 	c.fill()
 	c.must(`chronik acl mode trial; chronik acl allow ann read --topic orders; echo long-enough-secret | chronik user create ann --from -`)
@@ -136,7 +137,8 @@ func TestTheNewestStateInABucketHasNoGroupAheadOfItsTopic(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
 	urls := buckets(t)
-	c := startNodes(t, 1, "--remote-url", urls[1], "--kafka-config", "remote.upload.interval.ms=1000", "--kafka-config", "remote.log.manager.task.interval.ms=1000")
+	c := startNodes(t, 1, "--remote-url", urls[1], "--kafka-config", "remote.upload.interval.ms=1000",
+		"--kafka-config", "remote.log.manager.task.interval.ms=1000")
 	c.must(`chronik topic create kept -c remote.storage.enable=true; chronik topic create plain
 		seq 10 | chronik produce plain; chronik consume plain -g shop -n 5; chronik backup create first --wait
 		seq 11 20 | chronik produce plain; chronik consume plain -g shop -n 15; seq 30 | chronik produce kept`)
@@ -179,7 +181,7 @@ func TestCommandsExplainWhatIsWrongWithABucket(t *testing.T) {
 	says(verify+"/topics", true, "no cluster has used")
 
 	c.must("chronik topic delete ev --execute")
-	says("truncate -s 20 BUCKET/topics/*/0/records/*; "+verify, true, `(?s)ev-0: offsets 0 to.*move damaged ones out`)
+	says("truncate -s 20 BUCKET/topics/*/0/records/*; "+verify, true, `(?s)ev-0: offsets 0 to.*move the corrupt objects out`)
 	says("rm BUCKET/topics/*/0/records/*; chronik topic restore ev --from a --as back --wait", true, `restored only in part`)
 }
 

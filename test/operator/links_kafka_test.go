@@ -40,7 +40,9 @@ func TestAMoveFromApacheKafka(t *testing.T) {
 	}
 	source, c, state := &cluster{Cluster: kafka, t: t}, startLinking(t, 3), t.TempDir()
 	count := func(on *cluster, upTo int) string {
-		return on.must(fmt.Sprintf("seq 100 | sed s/.*/word/ | chronik produce words; %s java -Dorg.slf4j.simpleLogger.defaultLogLevel=warn -cp '%s' %s $CHRONIK_BROKERS %s %d", quickJava, jars, program, state, upTo))
+		return on.must(fmt.Sprintf("seq 100 | sed s/.*/word/ | chronik produce words; "+
+			"%s java -Dorg.slf4j.simpleLogger.defaultLogLevel=warn -cp '%s' %s $CHRONIK_BROKERS %s %d",
+			quickJava, jars, program, state, upTo))
 	}
 	source.connect()
 	source.awaitReplicas()

@@ -54,7 +54,8 @@ func (c linking) link(source *cluster) {
 		chronik acl deny eve read --topic orders`)
 	file, create := section(c.t, "moving.md", "## Configure the source connection")[0], section(c.t, "moving.md", "## Create a cluster link")[0]
 	write := func(mistake ...string) {
-		c.must(file, append(mistake, "/etc/chronik/links/ca.crt", source.TLS.CA, "/etc/chronik/links", c.dir, "kafka1:9093,kafka2:9093", strings.Join(source.TLS.Addrs, ","))...)
+		c.must(file, append(mistake, "/etc/chronik/links/ca.crt", source.TLS.CA, "/etc/chronik/links",
+			c.dir, "kafka1:9093,kafka2:9093", strings.Join(source.TLS.Addrs, ","))...)
 	}
 	c.await(create, "each node needs that file")
 	for refusal, mistake := range map[string][]string{
@@ -156,7 +157,8 @@ func TestAMoveByALink(t *testing.T) {
 	for command, says := range map[string]string{
 		"link status old": "taken is skipped: a topic of that name exists already", "link status new": "there is no link",
 		"link create old --topics '*'": `write '\.\*'`, "link create ../old --topics a": "can't be named", "link delete old --execute": "still has the mirrors",
-		"link promote old": "or --all", "link promote old taken": "is no mirror", "link promote old --all": "nothing was changed", "link adopt old taken": "is no promoted mirror",
+		"link promote old": "or --all", "link promote old taken": "is not a mirror",
+		"link promote old --all": "nothing was changed", "link adopt old taken": "is not a promoted mirror",
 		"produce orders <<<x": "a mirror is read-only", "topic alter orders --set cleanup.policy=compact --execute": "from its source",
 		"topic grow orders --partitions 9 --execute": "add them there", "topic trim orders --before end --execute": "mirror",
 	} {
@@ -176,7 +178,8 @@ func TestAStandbyTakesOverAndGivesBack(t *testing.T) {
 	t.Parallel()
 	main, standby := startLinking(t, 1), startLinking(t, 1)
 	steps := section(t, "moving.md", "## Standby failover and failback")
-	main.must(fmt.Sprintf("echo bootstrap.servers=%s >%s/standby.properties; echo bootstrap.servers=%s >%s/main.properties", standby.Nodes[0].Kafka, main.dir, main.Nodes[0].Kafka, standby.dir))
+	main.must(fmt.Sprintf("echo bootstrap.servers=%s >%s/standby.properties; echo bootstrap.servers=%s >%s/main.properties",
+		standby.Nodes[0].Kafka, main.dir, main.Nodes[0].Kafka, standby.dir))
 	main.must("for t in whole torn; do chronik topic create $t -p 1; seq 10 | chronik produce $t; done; chronik consume whole -g shop -n 10")
 	standby.succeed("chronik link create main --topics '.*' --groups '.*' --execute")
 	standby.await("chronik group describe shop", `whole +0 +10 `)

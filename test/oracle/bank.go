@@ -32,7 +32,7 @@ type Bank struct {
 	changed chan struct{} // closed at the next commit
 }
 
-// fate is the outcome of a transfer as its client was told it.
+// transferOutcome is the outcome of a transfer as reported to its client.
 type fate int
 
 const (

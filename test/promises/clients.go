@@ -17,7 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/numbered"
 )
 
-// door has the addresses by which clients reach the cluster: those of the brokers, or the address
+// endpoint has the addresses by which clients reach the cluster: those of the brokers, or the address
 // of a load balancer.
 type door struct {
 	name  string
@@ -44,7 +44,8 @@ const perRound = 20
 // write writes until stop is closed or the topic is deleted.
 func (c *check) write(ctx context.Context, w writer, stop <-chan struct{}) error {
 	name := fmt.Sprintf("%s at %s, %s", w.name, w.door.name, c.life)
-	cl, err := w.client(append(w.opts, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic(c.topic), kgo.RecordDeliveryTimeout(time.Minute))...)
+	cl, err := w.client(append(w.opts, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic(c.topic),
+		kgo.RecordDeliveryTimeout(time.Minute))...)
 	if err != nil {
 		return err
 	}
@@ -81,7 +82,7 @@ type sent struct {
 }
 
 // round sends perRound records to each partition, one after the other without a wait, and notes
-// their fates.
+// their outcomes.
 func (c *check) round(ctx context.Context, cl *kgo.Client, w writer, name string, abort bool) error {
 	if w.transactional {
 		if err := cl.BeginTransaction(); err != nil {
@@ -156,7 +157,8 @@ func (c *check) read(ctx context.Context, rd reader, written <-chan struct{}) (*
 }
 
 func (c *check) session(ctx context.Context, rd reader, got *numbered.Reading, written <-chan struct{}) (done bool, err error) {
-	opts := append([]kgo.Opt{kgo.FetchMaxWait(100 * time.Millisecond), kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()), kgo.ConsumeResetOffset(kgo.NoResetOffset())}, rd.opts...)
+	opts := append([]kgo.Opt{kgo.FetchMaxWait(100 * time.Millisecond), kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()),
+		kgo.ConsumeResetOffset(kgo.NoResetOffset())}, rd.opts...)
 	if rd.committed {
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
@@ -164,7 +166,8 @@ func (c *check) session(ctx context.Context, rd reader, got *numbered.Reading, w
 	if rd.group != "" {
 		// If the coordinator changes just after a member has left, the next one waits until that
 		// member's session ends, in Kafka too.
-		opts = append(opts, kgo.SessionTimeout(15*time.Second), kgo.ConsumerGroup(rd.group), kgo.ConsumeTopics(c.topic), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.AdjustFetchOffsetsFn(told.note))
+		opts = append(opts, kgo.SessionTimeout(15*time.Second), kgo.ConsumerGroup(rd.group),
+			kgo.ConsumeTopics(c.topic), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.AdjustFetchOffsetsFn(told.note))
 	} else {
 		from := map[int32]kgo.Offset{}
 		for p := range c.partitions {

@@ -89,7 +89,7 @@ func TestEveryClientGetsWhatKafkaPromisesWhileLinksFail(t *testing.T) {
 	play(t, doors, links)
 }
 
-// play has clients use a cluster through its doors. If links is not nil it cuts them meanwhile.
+// play has clients use a cluster through its endpoints. If links is not nil it cuts them meanwhile.
 func play(t *testing.T, doors []door, links *proxy.Network) {
 	seconds := long.Or(3, 10)
 	if s := os.Getenv("CHRONIK_PROMISES_SECONDS"); s != "" {
@@ -148,7 +148,7 @@ func play(t *testing.T, doors []door, links *proxy.Network) {
 	}
 }
 
-// writers returns a writer of each kind for each door. While links fail, a plain writer may get no
+// writers returns a writer of each kind for each endpoint. While links fail, a plain writer may get no
 // answer, and can't know whether its record was written. With Kafka's brokers the same happens when
 // a leader changes. In these cases plain writers repeat no record.
 func writers(doors []door, name string, linksFail bool) (out []writer) {

@@ -191,7 +191,10 @@ const perLife = 2000
 // recreate creates and deletes topics of the same name until stop is closed. A topic's clients go
 // on while clients of the next topic start. The clients of the last topic read everything. recreate
 // returns the number of topics.
-func recreate(ctx context.Context, t *testing.T, cl *kgo.Client, topic string, clients func() ([]writer, []reader), stop <-chan struct{}) (lives int, err error) {
+func recreate(
+	ctx context.Context, t *testing.T, cl *kgo.Client, topic string, clients func() ([]writer, []reader),
+	stop <-chan struct{},
+) (lives int, err error) {
 	var before *check
 	var deleted []kadm.TopicID
 	for {

@@ -15,7 +15,8 @@ func TestByProcess(t *testing.T) {
 	client, server := ends(c)
 	mine := ByProcess(func() map[int]string { return map[int]string{os.Getpid(): "me"} }, "other")
 	got := mine(client, server)
-	for end := time.Now().Add(long); got != "me" && time.Now().Before(end); got = mine(client, server) { // the sockets of other tests may change the table while it is read
+	// the sockets of other tests may change the table while it is read
+	for end := time.Now().Add(long); got != "me" && time.Now().Before(end); got = mine(client, server) {
 	}
 	if got != "me" {
 		t.Error(got)

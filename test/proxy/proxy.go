@@ -1,5 +1,5 @@
-// Package proxy is a network between processes, with faults. It passes TCP connections on, and has
-// rules for the bytes between any two parties, for each direction.
+// Package proxy injects network faults between processes. It forwards TCP connections, and applies
+// rules to the traffic between any two parties, for each direction.
 package proxy
 
 import (

@@ -1,4 +1,4 @@
-// Package readme does what README.md and the pages of the manual tell their readers to do.
+// Package readme runs the commands and examples of README.md and the manual.
 package readme
 
 import (

@@ -24,7 +24,10 @@ func TestClientsHaveThePermissionsOfTheirTopics(t *testing.T) {
 		return s
 	}
 	rule := func(user string, p auth.Permission, op auth.Operation, kind auth.ResourceType, name string) {
-		s.must(s.CreateACLs(t.Context(), []auth.ACL{{Resource: auth.Resource{Type: kind, Name: name, Pattern: auth.Literal}, Principal: auth.User(user), Host: "*", Operation: op, Permission: p}}))
+		s.must(s.CreateACLs(t.Context(), []auth.ACL{
+			{Resource: auth.Resource{Type: kind, Name: name, Pattern: auth.Literal}, Principal: auth.User(user),
+				Host: "*", Operation: op, Permission: p},
+		}))
 	}
 	s.must(s.SetPassword(t.Context(), "ann", "secret-ann"))
 	s.must(s.SetPassword(t.Context(), "bob", "secret-bob"))
@@ -59,7 +62,10 @@ func TestClientsHaveThePermissionsOfTheirTopics(t *testing.T) {
 // guarded starts a node that enforces ACLs. It returns a super user, and a user without any ACL.
 func guarded(t *testing.T, allowWithoutACL bool) (root, bob site) {
 	root = start(t, 1, func(c *config.Node) {
-		c.Kafka = map[string]string{config.SuperUsers: "User:ANONYMOUS;User:root", config.AuthorizerMode: config.AuthorizerEnforce, config.AllowWithoutACL: fmt.Sprint(allowWithoutACL)}
+		c.Kafka = map[string]string{
+			config.SuperUsers: "User:ANONYMOUS;User:root", config.AuthorizerMode: config.AuthorizerEnforce,
+			config.AllowWithoutACL: fmt.Sprint(allowWithoutACL),
+		}
 		c.Registry.Access = config.ForUsers
 	})
 	as := func(user string) site {

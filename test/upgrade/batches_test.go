@@ -39,7 +39,8 @@ func plainHeader(count int, now int64) header {
 
 // batch returns a record batch with the right length and CRC.
 func (h header) batch(body []byte) []byte {
-	b := kmsg.RecordBatch{PartitionLeaderEpoch: -1, Magic: 2, Attributes: h.attributes, LastOffsetDelta: h.count - 1, FirstTimestamp: h.first, MaxTimestamp: h.largest,
+	b := kmsg.RecordBatch{PartitionLeaderEpoch: -1, Magic: 2, Attributes: h.attributes, LastOffsetDelta: h.count - 1,
+		FirstTimestamp: h.first, MaxTimestamp: h.largest,
 		ProducerID: h.producer, ProducerEpoch: h.epoch, FirstSequence: h.sequence, NumRecords: h.count, Records: body}
 	raw := b.AppendTo(nil)
 	binary.BigEndian.PutUint32(raw[endOfLength-4:], uint32(len(raw)-endOfLength))

@@ -122,7 +122,8 @@ func (c *cluster) connect() {
 	t := c.t
 	t.Helper()
 	var err error
-	c.client, err = kgo.NewClient(kgo.SeedBrokers(c.Brokers()...), kgo.MetadataMinAge(50*time.Millisecond), kgo.DialTimeout(2*time.Second), kgo.DisableIdempotentWrite())
+	c.client, err = kgo.NewClient(kgo.SeedBrokers(c.Brokers()...), kgo.MetadataMinAge(50*time.Millisecond),
+		kgo.DialTimeout(2*time.Second), kgo.DisableIdempotentWrite())
 	if err != nil {
 		t.Fatal(err)
 	}

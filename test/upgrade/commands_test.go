@@ -161,7 +161,8 @@ var queueScript = []step{
 
 // alone are the commands that the script leaves out, because they need no cluster or start their
 // own, or because their output depends on the moment or the build.
-var alone = []string{"cluster up", "completion bash", "completion fish", "completion powershell", "completion zsh", "cluster status", "help", "log dump", "log verify",
+var alone = []string{"cluster up", "completion bash", "completion fish", "completion powershell",
+	"completion zsh", "cluster status", "help", "log dump", "log verify",
 	"backup create", "backup delete", "backup list", "backup verify", "topic restore", // test/operator has a bucket for these
 	"link adopt", "link create", "link delete", "link pause", "link promote", "link resume", "link status", "link verify", // and a second cluster for these
 	"profile delete", "profile list", "profile set", "profile use", "recover", "server", "sim", "version"}
@@ -337,7 +338,8 @@ func TestLocalClusterGoesOn(t *testing.T) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), bound)
 		defer cancel()
-		cmd := exec.CommandContext(ctx, b.chronik, "cluster", "up", "--nodes", "3", "--dir", dir, "--kafka-port", fmt.Sprint(ports[0]), "--raft-port", fmt.Sprint(ports[3]),
+		cmd := exec.CommandContext(ctx, b.chronik, "cluster", "up", "--nodes", "3", "--dir", dir,
+			"--kafka-port", fmt.Sprint(ports[0]), "--raft-port", fmt.Sprint(ports[3]),
 			"--admin-port", fmt.Sprint(ports[6]), "--wait", bound.String(), "--server-flag=--num-partitions=2")
 		log, err := os.Create(filepath.Join(t.TempDir(), "up"))
 		if err != nil {

@@ -113,7 +113,9 @@ func (l *lonely) fill(ctx context.Context) {
 
 // write writes fast enough for files of its own until the node is gone.
 func (l *lonely) write(ctx context.Context, enough func()) {
-	cl := l.client(kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(900<<10), kgo.DisableIdempotentWrite(), kgo.RecordRetries(1)) // an idempotent one would wait for the node
+	// an idempotent one would wait for the node
+	cl := l.client(kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(900<<10),
+		kgo.DisableIdempotentWrite(), kgo.RecordRetries(1))
 	defer cl.Close()
 	sum := 0
 	for i := 0; ; i++ {
@@ -309,7 +311,8 @@ func interrupt(t *testing.T, disk *vfs.Mem, at int, seed uint64) (left *vfs.Mem,
 // before each one.
 func TestAnInterruptedFirstStartLosesNothing(t *testing.T) {
 	needsBuilds(t)
-	nodes, err := harness.New(older.server, t.TempDir(), 1, "--wal-file-bytes", "32MiB", "--wal-max-bytes", "128MiB", "--kafka-config", "log.cleaner.backoff.ms=200",
+	nodes, err := harness.New(older.server, t.TempDir(), 1, "--wal-file-bytes", "32MiB",
+		"--wal-max-bytes", "128MiB", "--kafka-config", "log.cleaner.backoff.ms=200",
 		"--kafka-config", "offsets.topic.num.partitions=4")
 	if err != nil {
 		t.Fatal(err)

@@ -31,7 +31,10 @@ func idleGroupsOf(c *cluster, n int) *idleGroups {
 		name := fmt.Sprintf("idle-%d", i)
 		told := map[int32]kadm.Offset{}
 		for part := range int32(3) {
-			told[part] = kadm.Offset{Topic: idleTopic, Partition: part, At: int64(i) + int64(part), LeaderEpoch: int32(i%3) - 1, Metadata: fmt.Sprintf("%s's mark %d", name, part)}
+			told[part] = kadm.Offset{
+				Topic: idleTopic, Partition: part, At: int64(i) + int64(part), LeaderEpoch: int32(i%3) - 1,
+				Metadata: fmt.Sprintf("%s's mark %d", name, part),
+			}
 		}
 		g.committed[name] = told
 	}
@@ -62,7 +65,8 @@ func (g *idleGroups) check() {
 				return err
 			}
 			for part, want := range g.committed[name] {
-				if got, ok := all.Lookup(idleTopic, part); !ok || got.Err != nil || got.At != want.At || got.LeaderEpoch != want.LeaderEpoch || got.Metadata != want.Metadata {
+				if got, ok := all.Lookup(idleTopic, part); !ok || got.Err != nil || got.At != want.At ||
+					got.LeaderEpoch != want.LeaderEpoch || got.Metadata != want.Metadata {
 					return fmt.Errorf("%s: group %s has %+v, committed was %+v", g.c.versions(), name, got, want)
 				}
 			}
@@ -201,7 +205,8 @@ func (m *members) join(name string, opts []kgo.Opt) {
 			}
 		}
 	}
-	cl, err := kgo.NewClient(append(opts, kgo.WithLogger(kgo.BasicLogger(&one.log, kgo.LogLevelInfo, nil)), kgo.OnPartitionsRevoked(gone("revoked")), kgo.OnPartitionsLost(gone("lost")),
+	cl, err := kgo.NewClient(append(opts, kgo.WithLogger(kgo.BasicLogger(&one.log, kgo.LogLevelInfo, nil)),
+		kgo.OnPartitionsRevoked(gone("revoked")), kgo.OnPartitionsLost(gone("lost")),
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, tps map[string][]int32) {
 			one.mu.Lock()
 			defer one.mu.Unlock()

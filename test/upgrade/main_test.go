@@ -1,7 +1,7 @@
-// Package upgrade tests what this build promises to users of earlier releases (make upgrade), of
-// one release at a time. It fills a cluster of that release and replaces its servers one by one
-// under load, by SIGTERM in one cluster and by kill -9 in another. What was written for that
-// release (commands, flags, variables, files, programs) must still work.
+// Package upgrade tests rolling upgrades and backward compatibility (make upgrade), from one earlier
+// release at a time. It fills a cluster of that release and replaces its servers one by one under load,
+// by SIGTERM in one cluster and by kill -9 in another. What was written for that release (commands,
+// flags, variables, files, programs) must still work.
 //
 // After each server, and once with a metadata leader of each release:
 //
@@ -11,7 +11,7 @@
 //     stored twice;
 //   - members of groups have the same generation and partitions, and committed offsets are the
 //     same;
-//   - configs are the same, and no node has found damage or a difference between replicas;
+//   - configs are the same, and no node has found corruption or divergence between replicas;
 //   - topics can be created, changed, grown, moved and deleted.
 //
 // From release 0.4.0 on, the cluster also has schemas, share groups, streams groups, a tiered topic,

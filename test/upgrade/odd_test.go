@@ -59,7 +59,8 @@ func (o *oddTopics) more() {
 		}
 		at := o.began + int64(10*o.batches)
 		o.batches++
-		raw := shape.Batch(batchgen.Plain(batchgen.Record{Key: []byte("a"), Value: []byte("first"), Time: at}, batchgen.Record{Key: []byte("b"), Value: []byte("second"), Time: at + 1}))
+		raw := shape.Batch(batchgen.Plain(batchgen.Record{Key: []byte("a"), Value: []byte("first"), Time: at},
+			batchgen.Record{Key: []byte("b"), Value: []byte("second"), Time: at + 1}))
 		of := o.taken[topic]
 		for part := range int32(oddPartitions) {
 			o.c.within("sending "+shape.Name, func(ctx context.Context) error {

@@ -81,7 +81,8 @@ func program(t *testing.T, b *build) string {
 	if err := os.WriteFile(filepath.Join(dir, "overlay.json"), overlay, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command("go", "build", "-buildvcs=false", "-trimpath", "-overlay", filepath.Join(dir, "overlay.json"), "-o", filepath.Join(dir, "program"), "./cmd/program")
+	cmd := exec.Command("go", "build", "-buildvcs=false", "-trimpath", "-overlay", filepath.Join(dir, "overlay.json"),
+		"-o", filepath.Join(dir, "program"), "./cmd/program")
 	cmd.Dir, cmd.Env = b.tree, append(os.Environ(), "CGO_ENABLED=0", "PWD="+b.tree)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("compiling with %s: %v\n%s", b.name, err, out)

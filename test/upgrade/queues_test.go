@@ -135,7 +135,7 @@ func (c *cluster) queueIsAt(ctx context.Context, group string, start, lag int64)
 }
 
 // checkQueues checks that each group is where a step has left it, and that the rejected jobs, and
-// only those, have become dead letters. A letter may be written twice.
+// only those, have become dead letters. A dead-letter record may be written twice.
 func (c *cluster) checkQueues(step int) {
 	c.t.Helper()
 	if step == 0 {
@@ -160,7 +160,7 @@ func (c *cluster) checkQueues(step int) {
 	}
 }
 
-// letters returns the values of a group's dead letters.
+// deadLetters returns the values of a group's dead letters.
 func (c *cluster) letters(ctx context.Context, group string) (map[string]bool, error) {
 	starts, ends, err := c.offsets(ctx, lettersTopic(group))
 	if err != nil {

@@ -305,7 +305,8 @@ func (r *round) bulk() error {
 	const value = 500 << 10
 	ctx, cancel := context.WithTimeout(r.t.Context(), bound)
 	defer cancel()
-	cl, err := kgo.NewClient(kgo.SeedBrokers(r.Brokers()...), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()),
+	cl, err := kgo.NewClient(kgo.SeedBrokers(r.Brokers()...), kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()),
 		kgo.MaxBufferedBytes(16<<20), kgo.MetadataMinAge(50*time.Millisecond))
 	if err != nil {
 		return err
@@ -351,7 +352,9 @@ func startLoad(c *cluster) *load {
 	}
 	c.create(bulkTopic, 3, "segment.bytes=8388608") // with larger segments the records would go past the logs that bulk must fill
 	var errs [4]error
-	l.writer, errs[0] = l.ledger.StartWriter(oracle.Load{Brokers: c.Brokers(), Topic: ordersTopic, Partitions: ordersPartitions, Rate: 60, Codec: kgo.Lz4Compression()})
+	l.writer, errs[0] = l.ledger.StartWriter(oracle.Load{
+		Brokers: c.Brokers(), Topic: ordersTopic, Partitions: ordersPartitions, Rate: 60, Codec: kgo.Lz4Compression(),
+	})
 	l.plain, errs[1] = l.ledger.StartPlain(oracle.Load{Brokers: c.Brokers(), Topic: eventsTopic, Partitions: eventsPartitions, Rate: 60})
 	l.reader, errs[2] = l.ledger.StartReader("a consumer", c.Brokers(), l.written)
 	l.group, errs[3] = l.ledger.StartGroup(oracle.GroupLoad{Name: "watched", Brokers: c.Brokers(), Topics: []string{eventsTopic}, Members: 2, Identify: true})
@@ -407,7 +410,10 @@ func (l *load) finish() {
 	totals := l.ledger.Totals()
 	t.Logf("%d records acknowledged, %d of unknown fate; longest gap of a partition %v", totals.Acked, totals.Unknown, totals.LongestGap.Round(time.Millisecond))
 	replicas := map[oracle.TP][]string{}
-	for topic, partitions := range map[string]int32{ordersTopic: ordersPartitions, eventsTopic: eventsPartitions, bulkTopic: 3, producersTopic: producersPartitions, "small-segments": 2} {
+	for topic, partitions := range map[string]int32{
+		ordersTopic: ordersPartitions, eventsTopic: eventsPartitions, bulkTopic: 3,
+		producersTopic: producersPartitions, "small-segments": 2,
+	} {
 		for part := range partitions {
 			for _, n := range l.c.Nodes {
 				tp := oracle.TP{Topic: topic, Partition: part}

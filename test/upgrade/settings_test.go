@@ -177,7 +177,8 @@ func TestSettingsGoOn(t *testing.T) {
 		if kafka == nil { // the first time: take all configs except those that have a flag of their own
 			kafka = before
 			maps.DeleteFunc(kafka, func(name, value string) bool { // those that need an identity provider, or are true of this server only
-				return strings.HasPrefix(name, "sasl.") || strings.Contains(value, s.dir) || slices.ContainsFunc(s.ports, func(port int) bool { return strings.Contains(value, fmt.Sprint(port)) })
+				return strings.HasPrefix(name, "sasl.") || strings.Contains(value, s.dir) ||
+					slices.ContainsFunc(s.ports, func(port int) bool { return strings.Contains(value, fmt.Sprint(port)) })
 			})
 			var refused error
 			for range 3 {

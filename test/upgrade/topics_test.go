@@ -39,17 +39,24 @@ func kinds() []kind {
 		{name: "lz4", partitions: 1, records: 60, size: 300, codec: kgo.Lz4Compression()},
 		{name: "zstd", partitions: 1, records: 60, size: 300, codec: kgo.ZstdCompression(), byCommand: true},
 		{name: "stored-uncompressed", partitions: 1, configs: "compression.type=uncompressed", records: 40, size: 300, codec: kgo.ZstdCompression()},
-		{name: "stored-gzip", partitions: 1, configs: "compression.type=gzip compression.gzip.level=9", records: 40, size: 300, codec: kgo.Lz4Compression(), byCommand: true},
+		{name: "stored-gzip", partitions: 1, configs: "compression.type=gzip compression.gzip.level=9",
+			records: 40, size: 300, codec: kgo.Lz4Compression(), byCommand: true},
 		{name: "stored-snappy", partitions: 1, configs: "compression.type=snappy", records: 40, size: 300, codec: kgo.NoCompression()},
 		{name: "stored-lz4", partitions: 1, configs: "compression.type=lz4", records: 40, size: 300, codec: kgo.GzipCompression()},
 		{name: "stored-zstd", partitions: 1, configs: "compression.type=zstd", records: 40, size: 300, codec: kgo.SnappyCompression(), byCommand: true},
 		{name: "append-time", partitions: 2, configs: "message.timestamp.type=LogAppendTime", records: 40, size: 100, codec: kgo.Lz4Compression()},
 		{name: "wide", partitions: 60, records: 2, size: 10, codec: kgo.NoCompression(), byCommand: true},
-		{name: "small-segments", partitions: 2, configs: "internal.segment.bytes=8192 segment.index.bytes=1024 index.interval.bytes=512", records: 200, size: 400, codec: kgo.NoCompression()},
+		{name: "small-segments", partitions: 2,
+			configs: "internal.segment.bytes=8192 segment.index.bytes=1024 index.interval.bytes=512",
+			records: 200, size: 400, codec: kgo.NoCompression()},
 		{name: "old-records", partitions: 1, configs: "internal.segment.bytes=8192 retention.ms=-1", records: 100, size: 400, codec: kgo.NoCompression()},
 		{name: "trimmed", partitions: 2, configs: "internal.segment.bytes=8192", records: 100, size: 400, codec: kgo.NoCompression(), trim: 33, byCommand: true},
-		{name: "compacted", partitions: 2, configs: "cleanup.policy=compact internal.segment.bytes=8192 min.cleanable.dirty.ratio=0.01", records: 300, size: 100, codec: kgo.ZstdCompression()},
-		{name: "compacted-later", partitions: 1, configs: "cleanup.policy=compact,delete internal.segment.bytes=8192 min.compaction.lag.ms=86400000", records: 300, size: 100, codec: kgo.NoCompression(), byCommand: true},
+		{name: "compacted", partitions: 2,
+			configs: "cleanup.policy=compact internal.segment.bytes=8192 min.cleanable.dirty.ratio=0.01",
+			records: 300, size: 100, codec: kgo.ZstdCompression()},
+		{name: "compacted-later", partitions: 1,
+			configs: "cleanup.policy=compact,delete internal.segment.bytes=8192 min.compaction.lag.ms=86400000",
+			records: 300, size: 100, codec: kgo.NoCompression(), byCommand: true},
 	}
 }
 
@@ -164,7 +171,8 @@ func (c *cluster) create(name string, partitions int32, configs ...string) {
 		set[name] = &value
 	}
 	c.eventually("creating "+name, func(ctx context.Context) error {
-		if _, err := c.admin.CreateTopic(ctx, partitions, c.replicas(), set, name); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) { // it exists if an earlier answer was lost
+		// it exists if an earlier answer was lost
+		if _, err := c.admin.CreateTopic(ctx, partitions, c.replicas(), set, name); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 			return err
 		}
 		return nil
@@ -261,7 +269,8 @@ func (c *cluster) read(topic string, starts, ends map[int32]int64) (map[int32]ma
 			from[part], left[part] = kgo.NewOffset().At(starts[part]), end
 		}
 	}
-	cl, err := kgo.NewClient(kgo.SeedBrokers(c.Brokers()...), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: from}), kgo.ConsumeResetOffset(kgo.NoResetOffset()),
+	cl, err := kgo.NewClient(kgo.SeedBrokers(c.Brokers()...), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: from}),
+		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
 		kgo.MetadataMinAge(50*time.Millisecond), kgo.DialTimeout(2*time.Second), kgo.FetchMaxWait(500*time.Millisecond))
 	if err != nil {
 		return nil, err

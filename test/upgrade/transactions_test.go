@@ -141,7 +141,9 @@ func (w *writer) commit(ctx context.Context, offset int64) error {
 	p.Offset = offset
 	req := kmsg.NewPtrTxnOffsetCommitRequest()
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Group = w.id, id, epoch, w.id
-	req.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: ledgerTopic, TopicID: topics[ledgerTopic].ID, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{p}}}
+	req.Topics = []kmsg.TxnOffsetCommitRequestTopic{
+		{Topic: ledgerTopic, TopicID: topics[ledgerTopic].ID, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{p}},
+	}
 	res, err := req.RequestWith(ctx, w)
 	if err != nil {
 		return err

@@ -4,14 +4,14 @@
 nodes: 3
 
 image:
-  # Where you have pushed the image of the release.
+  # The repository to which you have pushed the release image.
   repository: chronik
   # The chart's appVersion, unless you set it.
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Settings of the server, by the names of its flags: num-partitions: 6
+# Server settings, by flag name: num-partitions: 6
 # The chart itself sets node-id, data-dir, peers, raft-addr and advertised-raft-addr. With tls it
 # sets certs-dir, and puts ssl:// before a kafka-addr without a protocol.
 # schema-registry-addr: 0.0.0.0:8081 turns the schema registry on, at port 8081 of the Service.
@@ -28,56 +28,56 @@ listeners: {}
 #  public:
 #    port: 9094
 #    protocol: sasl_ssl
-#    clientAuth: none             # whether clients need a certificate: none, requested or required
-#    certificateSecretName: ""    # a secret with tls.crt and tls.key, shown in place of the nodes' own certificates
+#    clientAuth: none             # client certificates (mTLS): none, requested or required
+#    certificateSecretName: ""    # a secret with tls.crt and tls.key, presented instead of the nodes' own certificates
 #    external:                    # for clients outside of Kubernetes
 #      host: kafka.example.com    # one load balancer; with {node} in it, as in kafka-{node}.example.com, one for each node
 #      port: 9094                 # the load balancers' port, if it is not the listener's
 #      annotations: {}            # for their Services; {node} is replaced here too
-#      sourceRanges: []           # the networks that they admit
+#      sourceRanges: []           # the client CIDR ranges that they allow
 #      loadBalancerClass: ""
 
-# The first administrator, which is a super user. The pods' own commands log in with it on a listener for passwords.
+# The first administrator, which is a super user. The pods' own commands authenticate as this user on SASL listeners.
 admin:
   # A secret with the keys username and password.
   secretName: ""
 
-# Produce and consume over HTTP, at port 8082 of the Service. settings.http-access says who may.
+# Produce and consume over HTTP, at port 8082 of the Service. settings.http-access controls access.
 http:
   enabled: false
 
-# The bucket for tiered storage and backups.
+# The object storage bucket for tiered storage and backups.
 bucket:
   # For example s3://my-bucket/orders?region=eu-west-1
   url: ""
-  # A secret whose keys become variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  # A secret whose keys become environment variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
   secretName: ""
 
 # Runs chronik apply after each install and upgrade.
 apply:
   # Topics, users, ACLs and so on: as YAML below this key, or by --set-file apply.file=cluster.yaml
   file:
-  # A secret whose keys become variables, for the file's passwords.
+  # A secret whose keys become environment variables, for the file's passwords.
   secretName: ""
   # The flags of the same names.
   prune: false
   allowDataLoss: false
   allowMovingKeys: false
 
-# Turns off the checks that keep the majority, for the first upgrade with this text: --set repair=$(date +%s)
+# Turns off the quorum safety checks for the first upgrade with this value: --set repair=$(date +%s)
 # With Argo CD they stay off until you empty it.
 repair: ""
 
-# The domain of the Kubernetes cluster. Nodes and clients know each node by its name in it.
+# The DNS domain of the Kubernetes cluster, which is part of each node's advertised address.
 clusterDomain: cluster.local
 
 tls:
   # A secret with ca.crt, and node-1.crt and node-1.key for node 1, and so on. With it, every connection is encrypted and needs a
-  # certificate. client.crt and client.key in it let pods ask their cluster whether it is in sync; if you give
-  # permissions, make that client a super user. Each pod sees its own key only. So it does not notice when you change the secret: run
+  # certificate (mTLS). client.crt and client.key in it let pods ask their cluster whether it is in sync; if you use
+  # ACLs, make that client a super user. Each pod sees its own key only. So it does not notice when you change the secret: run
   # kubectl rollout restart afterwards.
   secretName: ""
-  # In place of secretName, takes the secrets that cert-manager writes. Nodes follow their renewals without a restart.
+  # Uses cert-manager's secrets instead of secretName. Nodes reload renewed certificates without a restart.
   certManager:
     enabled: false
     # The issuer of the Certificates that the chart makes, such as {name: orders-ca}. It must fill ca.crt.
@@ -97,20 +97,20 @@ resources:
   limits:
     memory: 2Gi
 
-# How many nodes Kubernetes may stop at a time when it empties machines.
+# How many nodes Kubernetes may evict at a time when it drains machines.
 podDisruptionBudget:
   maxUnavailable: 1
 
-# soft prefers a machine of its own for each node, hard insists on it. Either spreads the nodes over zones, and Kubernetes 1.35 and later tell them
-# their zone, so that replicas are spread over zones as well.
+# soft prefers a separate machine for each node, and hard requires it. Both spread the nodes over zones.
+# Kubernetes 1.35 and later tell them their zone, so that replicas are spread over zones as well.
 antiAffinity: soft
 
 zones:
   # Lets nodes learn their zones before Kubernetes 1.35 too. This adds a ClusterRole that may read Node objects.
   fromNodes: false
 
-# Lets only the nodes of this release reach the port for nodes. clients and monitoring list the programs that may reach the ports for Kafka clients and for
-# metrics, as in a NetworkPolicy ("from"); if they are empty, all programs may.
+# Lets only the nodes of this release reach the inter-node port. clients and monitoring list the sources that may reach
+# the Kafka and metrics ports, as in a NetworkPolicy ("from"). An empty list allows all sources.
 networkPolicy:
   enabled: true
   clients: []
@@ -131,7 +131,7 @@ podMonitor:
 
 # Seconds that a node may take to stop. It needs 10 at most.
 terminationGracePeriodSeconds: 30
-# Seconds for which a pod that is told to stop first goes on serving, while a majority depends on it. 0 turns that off.
+# Seconds for which a terminating pod keeps serving while a quorum depends on it. 0 turns that off.
 stopWaitSeconds: 300
 
 # A secret with the files of --links-dir: NAME.properties for each link, and its certificates.
@@ -146,7 +146,7 @@ extraVolumeMounts: []
 jobs:
   # An upgrade deletes the pods that can't start with the earlier values. Turn that off if you may not create a Role.
   replacePods: true
-  # The pods of the chart's Jobs ask Istio and Linkerd for no sidecar, unless these annotations say otherwise.
+  # The pods of the chart's Jobs disable Istio's and Linkerd's sidecar injection, unless these annotations say otherwise.
   podAnnotations: {}
 
 podAnnotations: {}

@@ -140,11 +140,11 @@ func TestUnusableFiles(t *testing.T) {
 			_ = os.WriteFile(filepath.Join(dir, certs.KeyFile), b, 0o600)
 		}, "do not belong together"},
 		"expired": {func(dir string) { ca.Renew(dir, 1, -time.Minute, ca) }, "renew it"},
-		"foreign": {func(dir string) { ca.Renew(dir, 1, time.Hour, other) }, "none of the authorities in ca.crt"},
+		"foreign": {func(dir string) { ca.Renew(dir, 1, time.Hour, other) }, "not signed by any CA in ca.crt"},
 		"no authority": {func(dir string) {
 			b, _ := os.ReadFile(filepath.Join(dir, certs.NodeFile))
 			_ = os.WriteFile(filepath.Join(dir, certs.CAFile), b, 0o600)
-		}, "is no authority's"},
+		}, "is not a CA certificate"},
 	} {
 		dir := ca.Dir(1)
 		s, err := certs.Open(dir, certs.Use{Peers: true}, log)
@@ -205,7 +205,8 @@ func TestRefusalsByClientsAreExplained(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		if err := tls.Server(c, s.Server(certs.NoCertificate)).Handshake(); err == nil || !strings.Contains(certs.Explain(err).Error(), "refused this node's certificate") {
+		if err := tls.Server(c, s.Server(certs.NoCertificate)).Handshake(); err == nil ||
+			!strings.Contains(certs.Explain(err).Error(), "refused this node's certificate") {
 			t.Errorf("like OpenSSL %v: %v", openSSL, certs.Explain(err))
 		}
 		if err := <-refused; err == nil {

@@ -1,18 +1,18 @@
-// Package certs reads, checks and issues the certificates of a cluster.
+// Package certs loads, verifies and issues a cluster's TLS certificates.
 //
-// A node finds three files in its directory of certificates (--certs-dir), all in PEM:
+// A node finds three files in its certificate directory (--certs-dir), all in PEM:
 //
-//	ca.crt    the authorities whose certificates the node accepts; during a change of the authority there are two
+//	ca.crt    the CAs that the node trusts; during a CA rotation there are two
 //	node.crt  the node's own certificate, followed by intermediate ones if there are any
 //	node.key  its private key
 //
-// Only other nodes require that an authority in ca.crt has issued node.crt. Towards clients the two
-// are independent (Use).
+// Only other nodes require that a CA in ca.crt has issued node.crt. Towards clients the two are
+// independent (Use).
 //
 // A Store reads them, and again when they change. Every handshake uses the Store's current
 // certificates, so a replaced certificate needs no restart.
 //
-// A node's certificate has the node's id as a URI name (nodeURI). Peers are known by it, regardless
-// of their addresses. A client's certificate has no such name and so opens no connection between
-// nodes, although the same authority has issued it.
+// A node's certificate has the node's id as a URI name (nodeURI). mTLS identifies peers by it,
+// regardless of their addresses. A client's certificate has no such name and so can't authenticate as a
+// peer, although the same CA has issued it.
 package certs

@@ -30,8 +30,8 @@ func clusterOf(c *x509.Certificate) string {
 	return ""
 }
 
-// Names says which nodes the names of certificates stand for, for authorities that issue no URI
-// names. A name is a DNS name or the common name.
+// Names says which nodes the names of certificates stand for, for CAs that issue no URI names. A name
+// is a DNS name or the common name.
 type Names map[string]int32
 
 // Node returns the id of the node that a certificate belongs to. The certificate must have been
@@ -51,7 +51,7 @@ func (n Names) Node(c *x509.Certificate) (int32, error) {
 		}
 		id, err := strconv.ParseInt(u.Path[1:], 10, 32)
 		if err != nil || id < 0 || u.String() != nodeURI(int32(id)).String() {
-			return 0, fmt.Errorf("the certificate has the name %s, which is no node's", u)
+			return 0, fmt.Errorf("the certificate has the name %s, which is not a valid node URI", u)
 		}
 		if err := add(int32(id)); err != nil {
 			return 0, err
@@ -65,7 +65,8 @@ func (n Names) Node(c *x509.Certificate) (int32, error) {
 		}
 	}
 	if found < 0 {
-		return 0, fmt.Errorf("the certificate of %q is no node's: it has no name such as %s (chronik cert node), and --peer-names does not list it", c.Subject.CommonName, nodeURI(1))
+		return 0, fmt.Errorf("the certificate of %q is not a node certificate: "+
+			"it has no name such as %s (chronik cert node), and --peer-names does not list it", c.Subject.CommonName, nodeURI(1))
 	}
 	return found, nil
 }

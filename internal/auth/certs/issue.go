@@ -33,7 +33,7 @@ type Authority struct {
 	key  crypto.Signer
 }
 
-// NewAuthority makes an authority whose certificate is valid for a time.
+// NewAuthority makes a CA whose certificate is valid for a time.
 func NewAuthority(name string, valid time.Duration) (PEM, error) {
 	t, key, err := template(name, valid)
 	if err != nil {
@@ -72,10 +72,10 @@ func ReadAuthority(p PEM) (*Authority, error) {
 			return &Authority{cert: c, key: signer}, nil
 		}
 	}
-	return nil, errors.New("the private key belongs to none of the authority's certificates")
+	return nil, errors.New("the private key does not match any of the CA's certificates")
 }
 
-// PEM returns the authority's certificate.
+// PEM returns the CA's certificate.
 func (a *Authority) PEM() []byte { return encode(a.cert.Raw) }
 
 // Ends returns when a certificate becomes invalid.
@@ -130,7 +130,7 @@ func (a *Authority) Client(name string, valid time.Duration) (PEM, error) {
 	return sign(t, a.cert, key, a.key)
 }
 
-// template is the function template for a certificate that ends no later than the authority's.
+// template returns a certificate template that expires no later than the CA's certificate.
 func (a *Authority) template(name string, valid time.Duration) (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	t, key, err := template(name, valid)
 	if err == nil && t.NotAfter.After(a.cert.NotAfter) {

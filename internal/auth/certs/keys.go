@@ -32,7 +32,7 @@ func (c contents) keyPair(cert, key string) (tls.Certificate, error) {
 	case encrypted(c[key]):
 		return pair, fmt.Errorf("%s: %w", key, errEncrypted)
 	}
-	return pair, fmt.Errorf("%s and %s do not belong together, or one of them is damaged: %w", cert, key, err)
+	return pair, fmt.Errorf("%s and %s do not belong together, or one of them is corrupt: %w", cert, key, err)
 }
 
 // readKeyPair is keyPair for files that have not been read yet.

@@ -134,8 +134,8 @@ func TestOnlyNodesReachThePeerPort(t *testing.T) {
 		id          int32
 		dir, reason string
 	}{
-		"a client":          {1, asClient, "is no node's"},
-		"a stranger":        {1, trusting, "none of the authorities in ca.crt"},
+		"a client":          {1, asClient, "is not a node certificate"},
+		"a stranger":        {1, trusting, "not signed by any CA in ca.crt"},
 		"without TLS":       {1, "", "connects without TLS"},
 		"another node's":    {1, ca.Dir(3), ""},
 		"a second node 2's": {1, ca.Dir(2), ""},

@@ -10,11 +10,10 @@ import (
 	"time"
 )
 
-// RevokedFile lists the certificates that are refused although an authority has issued them. It may
-// be missing. Each line has a time as in RFC 3339 and, behind a space, a subject as Kafka writes
-// it: certificates of this subject that were issued before that time are refused. So a name can get
-// another certificate, and no list of issued certificates is needed. Lines that begin with # are
-// comments.
+// RevokedFile lists the certificates that are refused although a CA has issued them. It may be missing.
+// Each line has a time as in RFC 3339 and, behind a space, a subject as Kafka writes it: certificates
+// of this subject that were issued before that time are refused. So a name can get another certificate,
+// and no list of issued certificates is needed. Lines that begin with # are comments.
 const RevokedFile = "revoked"
 
 // Revocations hold a time for each subject: its certificates issued before that time are refused.

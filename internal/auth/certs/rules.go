@@ -108,7 +108,7 @@ func cutRule(s string) (parts [2]string, rest string, err error) {
 func newRule(pattern, replacement string) (rule, error) {
 	re, err := regexp.Compile("^(?:" + pattern + ")$")
 	if err != nil {
-		return rule{}, fmt.Errorf("the pattern %.80q can't be used (it must have no look-ahead and no references to itself): %w", pattern, err)
+		return rule{}, fmt.Errorf("the pattern %.80q can't be used (it must have no look-ahead and no backreferences): %w", pattern, err)
 	}
 	for _, m := range group.FindAllStringSubmatch(replacement, -1) {
 		if int(m[1][0]-'0') > re.NumSubexp() {

@@ -36,12 +36,11 @@ const (
 	warnAgain   = 24 * time.Hour
 )
 
-// Pair is one version of a node's TLS files: its own certificate, and the authorities that it
-// accepts.
+// Pair is one version of a node's TLS files: its own certificate, and the CAs that it accepts.
 type Pair struct {
 	Certificate tls.Certificate
-	// peers and clients have the authorities for each. They are never nil, which would stand for
-	// the authorities of the operating system.
+	// peers and clients have the CAs for each. They are never nil, which would stand for the CAs of the
+	// operating system.
 	peers, clients *x509.CertPool
 	// Expires is when the node's certificate becomes invalid.
 	Expires time.Time
@@ -55,15 +54,14 @@ type Pair struct {
 // Leaf is the node's own certificate.
 func (p *Pair) Leaf() *x509.Certificate { return p.Certificate.Leaf }
 
-// Use says what a directory's certificates are needed for. With the zero value the node only shows
-// its certificate to clients: any authority may have issued it, and CAFile may be missing.
+// Use says what a directory's certificates are needed for. With the zero value the node only shows its
+// certificate to clients: any CA may have issued it, and CAFile may be missing.
 type Use struct {
 	// Peers says that other nodes verify the certificate, so CAFile must have its issuer.
 	Peers bool
-	// Clients says that a listener verifies clients' certificates, and needs authorities for that.
+	// Clients says that a listener verifies clients' certificates, and needs CAs for that.
 	Clients bool
-	// ClientCA is the path of a file with the authorities for clients. If it is empty, CAFile has
-	// them.
+	// ClientCA is the path of a file with the CAs for clients. If it is empty, CAFile has them.
 	ClientCA string
 	// Now returns the time at which certificates must be valid. Nil stands for the machine's clock.
 	Now func() time.Time
@@ -125,7 +123,7 @@ func (s *Store) files() (contents, error) {
 		{s.path(NodeFile), true, makeThem},
 		{s.path(KeyFile), true, makeThem},
 		{s.path(CAFile), s.use.Peers || s.use.Clients && s.use.ClientCA == "",
-			"it has the authorities of other nodes and of clients; a listener with sasl_ssl:// or client-auth=none needs none"},
+			"it holds the CA certificates for other nodes and clients; a listener with sasl_ssl:// or client-auth=none needs none"},
 		{s.path(RevokedFile), false, ""},
 		{s.use.ClientCA, true, "--client-ca names it"},
 	} {
@@ -145,7 +143,7 @@ func (s *Store) files() (contents, error) {
 }
 
 // pool returns the certificates of a file, none if it is missing. With authoritiesOnly it refuses a
-// certificate that can't issue others. Otherwise such a certificate admits its own holder.
+// certificate that can't issue others. Otherwise such a certificate is trusted directly.
 func (c contents) pool(path string, authoritiesOnly bool) (*x509.CertPool, error) {
 	pool := x509.NewCertPool()
 	text, ok := c[path]
@@ -158,7 +156,7 @@ func (c contents) pool(path string, authoritiesOnly bool) (*x509.CertPool, error
 	}
 	for _, cert := range all {
 		if authoritiesOnly && !cert.IsCA {
-			return nil, fmt.Errorf("%s: the certificate of %q is no authority's", path, cert.Subject)
+			return nil, fmt.Errorf("%s: the certificate of %q is not a CA certificate", path, cert.Subject)
 		}
 		pool.AddCert(cert)
 	}
@@ -177,7 +175,7 @@ func (s *Store) parse(files contents) (p *Pair, err error) {
 		return nil, err
 	}
 	issuers := p.peers
-	if !s.use.Peers { // clients judge the issuer, so only the certificate's dates are checked
+	if !s.use.Peers { // clients verify the issuer, so only the certificate's dates are checked
 		issuers = x509.NewCertPool()
 		issuers.AddCert(p.Leaf())
 	}

@@ -63,8 +63,8 @@ func (s *Store) PeerClient(names Names, anyone bool) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{"h2"},
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &s.Current().Certificate, nil },
-		// Peers are known by the node's id in their certificates, and may change their addresses.
-		// VerifyConnection verifies everything else, with the authorities of the moment.
+		// Peers are identified by the node's id in their certificates, and may change their addresses.
+		// VerifyConnection verifies everything else, with the current CAs.
 		InsecureSkipVerify: true, VerifyConnection: s.verifyPeer(names, anyone),
 	}
 }
@@ -83,7 +83,7 @@ func (s *Store) verifyPeer(names Names, anyone bool) func(tls.ConnectionState) e
 // belongs to.
 func (s *Store) Peer(names Names, cs tls.ConnectionState) (int32, error) {
 	if len(cs.PeerCertificates) == 0 {
-		return 0, errors.New("the peer has shown no certificate")
+		return 0, errors.New("the peer presented no certificate")
 	}
 	if err := verify(s.Current().peers, cs.PeerCertificates[0], cs.PeerCertificates[1:], s.use.Now()); err != nil {
 		return 0, Explain(err)
@@ -92,8 +92,8 @@ func (s *Store) Peer(names Names, cs tls.ConnectionState) (int32, error) {
 	if err := now.revoked.check(shown); err != nil {
 		return 0, err
 	}
-	// Two clusters with one authority must not get each other's nodes. A certificate without a
-	// cluster fits every cluster, so that a running cluster can get such certificates node by node.
+	// Two clusters with one CA must not get each other's nodes. A certificate without a cluster fits every
+	// cluster, so that a running cluster can get such certificates node by node.
 	if own, other := clusterOf(now.Leaf()), clusterOf(shown); own != "" && other != "" && own != other {
 		return 0, fmt.Errorf("the certificate of %q is for the cluster %s, and this node belongs to the cluster %s", shown.Subject.CommonName, other, own)
 	}
@@ -115,7 +115,7 @@ func verify(roots *x509.CertPool, c *x509.Certificate, chain []*x509.Certificate
 // asks for that.
 const badRecord = "tls: bad record MAC"
 
-// Explain adds a remedy to the error of a TLS handshake.
+// Explain adds a suggested action to the error of a TLS handshake.
 func Explain(err error) error {
 	var invalid x509.CertificateInvalidError
 	var unknown x509.UnknownAuthorityError
@@ -130,9 +130,10 @@ func Explain(err error) error {
 		if unknown.Cert != nil {
 			issuer = fmt.Sprintf(", which %q has issued,", unknown.Cert.Issuer.CommonName)
 		}
-		return fmt.Errorf("the certificate%s is of none of the authorities in %s (for clients: in --client-ca, if it is set): %w", issuer, CAFile, err)
+		return fmt.Errorf("the certificate%s is not signed by any CA in %s (for clients: in --client-ca, if it is set): %w", issuer, CAFile, err)
 	case errors.As(err, &alert) && (alert.Op == "remote error" || alert.Err.Error() == badRecord):
-		return fmt.Errorf("the other side refused this node's certificate or protocol; its log says why (does it trust the issuer of %s, and is the host that it connects to among the names in it?): %w",
+		return fmt.Errorf("the other side refused this node's certificate or protocol; "+
+			"its log says why (does it trust the issuer of %s, and is the host that it connects to among the names in it?): %w",
 			NodeFile, err)
 	case errors.As(err, &header):
 		return fmt.Errorf("the other side does not speak TLS: %w", err)

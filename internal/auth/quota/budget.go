@@ -47,12 +47,12 @@ type budget struct {
 	at           time.Time
 }
 
-// full reports whether nothing is known of the client that a new budget would not say as well.
+// full reports whether the token bucket has refilled, so that it is equivalent to a new one.
 func (b *budget) full(now time.Time) bool {
 	return b.tokens+throttle.Earned(now.Sub(b.at), b.rate) >= window*b.rate
 }
 
-// minSweep keeps small numbers of budgets without looking at them.
+// minSweep is the number of budgets below which none are evicted.
 const minSweep = 1024
 
 // Spend takes n from the budget of a limit, and returns how long the client must wait until it has
@@ -127,7 +127,7 @@ func (b *Budgets) get(now time.Time, k Kind, l Limit) *budget {
 	return x
 }
 
-// makeRoom removes the budgets of clients that have been away, whenever their number has doubled.
+// evictIdle removes the budgets of idle clients whenever the number of budgets has doubled.
 func (b *Budgets) makeRoom(now time.Time) {
 	if b.by == nil {
 		b.by, b.sweep = map[budgetKey]*budget{}, minSweep

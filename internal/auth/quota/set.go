@@ -1,5 +1,4 @@
-// Package quota bounds the clients' use of a node, with Kafka's client quotas (KIP-13, KIP-124,
-// KIP-546, KIP-599, KIP-612).
+// Package quota implements Kafka's client quotas (KIP-13, KIP-124, KIP-546, KIP-599, KIP-612).
 //
 // A Set assigns limits to users, client ids and addresses; it is part of the metadata image.
 // Budgets count the clients' usage on each node. So N nodes together allow N times a quota, as in
@@ -27,7 +26,7 @@ type Kind uint8
 const (
 	ProduceRate    Kind = iota // bytes a second that are produced
 	FetchRate                  // bytes a second that are fetched
-	RequestTime                // percent of one processor's time
+	RequestTime                // percent of one CPU's time
 	MutationRate               // partitions a second that are created or deleted
 	ConnectionRate             // connections a second
 	kinds

@@ -1,8 +1,8 @@
-// Package tokens checks the tokens by which clients log in with SASL's mechanism OAUTHBEARER. They
-// are JSON Web Tokens (RFC 7519) that an identity provider has signed. The node loads the
-// provider's public keys (RFC 7517) from a file or over HTTPS.
+// Package tokens validates SASL/OAUTHBEARER tokens. They are JSON Web Tokens (RFC 7519) that an
+// identity provider has signed. The node loads the provider's public keys (RFC 7517) from a file or
+// over HTTPS.
 //
-// Errors name the causes that an operator can mend. Clients must not be told them.
+// Errors name the causes that an operator can fix. Clients must not be told them.
 package tokens
 
 import (
@@ -45,7 +45,7 @@ func refuse(format string, args ...any) error {
 func (v *Verifier) Check(ctx context.Context, token string, now time.Time) (user string, expires time.Time, err error) {
 	signed, err := jose.ParseSignedCompact(token, algorithms)
 	if err != nil {
-		return "", time.Time{}, refuse("it is no JSON Web Token with one of the signatures %s: %w", names(algorithms), err)
+		return "", time.Time{}, refuse("it is not a JSON Web Token signed with one of the algorithms %s: %w", names(algorithms), err)
 	}
 	payload, err := v.verify(ctx, signed)
 	if err != nil {

@@ -33,7 +33,7 @@ type Config struct {
 	// Refresh is the time between two loadings of the keys. After a failure it is Backoff, and
 	// grows up to MaxBackoff.
 	Refresh, Backoff, MaxBackoff time.Duration
-	// Roots are the authorities that are trusted for URL. Nil stands for those of the machine.
+	// Roots are the CAs that are trusted for URL. Nil stands for those of the machine.
 	Roots  *x509.CertPool
 	Logger *slog.Logger
 }
@@ -47,8 +47,8 @@ const (
 	maxKeys     = 64
 	// minRSA is the shortest RSA key that is accepted, in bits.
 	minRSA = 2048
-	// unknownPause is the shortest time between two loadings because of unknown keys, which
-	// strangers can name too.
+	// unknownPause is the shortest time between two loadings because of unknown keys, which unauthenticated
+	// clients can name too.
 	unknownPause = 10 * time.Second
 	// fileInterval is the longest time between two readings of a file.
 	fileInterval = time.Minute
@@ -86,7 +86,9 @@ func Open(cfg Config) (*Verifier, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: cfg.Roots}
 	transport.DisableKeepAlives = true
-	v.client = &http.Client{Transport: transport, Timeout: loadTimeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	v.client = &http.Client{Transport: transport, Timeout: loadTimeout, CheckRedirect: func(*http.Request, []*http.Request) error {
+		return http.ErrUseLastResponse
+	}}
 	return v, nil
 }
 
@@ -135,10 +137,10 @@ func (v *Verifier) reload(ctx context.Context, pause time.Duration) error {
 	case ctx.Err() != nil:
 	case err != nil && err.Error() != v.logged:
 		v.logged = err.Error()
-		v.cfg.Logger.Warn("the keys that tokens are checked with can't be loaded; the node goes on with those that it has, and tries again", "keys", len(v.keys.Load().all), "error", err)
+		v.cfg.Logger.Warn("the OAuth signing keys (JWKS) can't be loaded; keeping the current keys and retrying", "keys", len(v.keys.Load().all), "error", err)
 	case err == nil && v.logged != "":
 		v.logged = ""
-		v.cfg.Logger.Info("the keys that tokens are checked with are loaded again", "keys", len(keys.all))
+		v.cfg.Logger.Info("the OAuth signing keys (JWKS) are loaded again", "keys", len(keys.all))
 	}
 	return err
 }
@@ -179,9 +181,9 @@ func (v *Verifier) open(ctx context.Context) (io.ReadCloser, error) {
 	if res.StatusCode != http.StatusOK {
 		res.Body.Close()
 		if to := res.Header.Get("Location"); to != "" {
-			return nil, fmt.Errorf("the answer is %s, to %.200q: redirections are not followed", res.Status, to)
+			return nil, fmt.Errorf("the response is %s, to %.200q: redirections are not followed", res.Status, to)
 		}
-		return nil, fmt.Errorf("the answer is %s", res.Status)
+		return nil, fmt.Errorf("the response is %s", res.Status)
 	}
 	return res.Body, nil
 }
@@ -225,7 +227,7 @@ func parseKeys(text []byte) (*keySet, error) {
 		Keys []json.RawMessage `json:"keys"`
 	}
 	if err := json.Unmarshal(text, &document); err != nil {
-		return nil, fmt.Errorf("it is no set of keys in JSON (JWKS): %w", err)
+		return nil, fmt.Errorf("it is not a JSON Web Key Set (JWKS): %w", err)
 	}
 	set := &keySet{}
 	for _, raw := range document.Keys {

@@ -126,29 +126,38 @@ func TestBadTokensAreRefusedWithAReason(t *testing.T) {
 	}
 	foreign := jose.JSONWebKey{Key: newKey(t, jose.ES256), KeyID: "key-1"}
 	for what, c := range map[string]struct{ token, want string }{
-		"another issuer":       {set("iss", "https://evil.example.com"), `issuer is "https://evil.example.com", and sasl.oauthbearer.expected.issuer is "https://login.example.com"`},
-		"no issuer":            {without("iss"), `issuer is ""`},
-		"another audience":     {set("aud", []string{"web", "mail"}), `for "web,mail", and sasl.oauthbearer.expected.audience is "kafka"`},
-		"no audience":          {without("aud"), `for ""`},
-		"no end":               {without("exp"), "when it expires (exp)"},
-		"no beginning":         {without("iat"), "when it was issued (iat)"},
-		"expired":              {set("exp", now.Add(-30*time.Second).Unix()), `it expired at 2023-11-14 22:12:50 (user "alice")`},
-		"from the future":      {set("iat", now.Add(31*time.Second).Unix()), "set the clocks"},
-		"not valid yet":        {set("nbf", now.Add(31*time.Second).Unix()), "not valid before"},
-		"no user":              {without("sub"), `its claim "sub" (sasl.oauthbearer.sub.claim.name)`},
-		"a user of a kind":     {set("sub", 7), `its claim "sub"`},
-		"a time of words":      {set("exp", "tomorrow"), "claims can't be read"},
-		"a user with much":     {set("sub", strings.Repeat("x", 2000)), "the limit is"},
-		"other claims":         {parts[0] + "." + encode(claims) + "." + parts[2], "its signature is wrong"},
-		"no signature":         {parts[0] + "." + parts[1] + ".", "its signature is wrong"},
-		"somebody else's key":  {tokenstest.Sign(t, jose.SigningKey{Algorithm: jose.ES256, Key: foreign}, tokenstest.Claims("root", now, time.Hour)), "its signature is wrong"},
-		"an unknown key":       {strings.Replace(good, parts[0], encode([]byte(`{"alg":"ES256","kid":"key-9"}`)), 1), `the key "key-9" by ES256`},
-		"another algorithm":    {strings.Replace(good, parts[0], encode([]byte(`{"alg":"RS256","kid":"key-1"}`)), 1), `the key "key-1" by RS256`},
-		"no algorithm":         {encode([]byte(`{"alg":"none"}`)) + "." + parts[1] + ".", "no JSON Web Token with one of the signatures RS256"},
-		"a key that all know":  {tokenstest.Sign(t, jose.SigningKey{Algorithm: jose.HS256, Key: p.Document()}, tokenstest.Claims("root", now, time.Hour)), "no JSON Web Token with one of the signatures RS256"},
-		"a password":           {"secret", "no JSON Web Token"},
-		"nothing":              {"", "no JSON Web Token"},
-		"the JSON form of JWS": {fmt.Sprintf(`{"protected":%q,"payload":%q,"signature":%q}`, parts[0], parts[1], parts[2]), "no JSON Web Token"},
+		"another issuer": {
+			set("iss", "https://evil.example.com"),
+			`issuer is "https://evil.example.com", and sasl.oauthbearer.expected.issuer is "https://login.example.com"`,
+		},
+		"no issuer":        {without("iss"), `issuer is ""`},
+		"another audience": {set("aud", []string{"web", "mail"}), `for "web,mail", and sasl.oauthbearer.expected.audience is "kafka"`},
+		"no audience":      {without("aud"), `for ""`},
+		"no end":           {without("exp"), "when it expires (exp)"},
+		"no beginning":     {without("iat"), "when it was issued (iat)"},
+		"expired":          {set("exp", now.Add(-30*time.Second).Unix()), `it expired at 2023-11-14 22:12:50 (user "alice")`},
+		"from the future":  {set("iat", now.Add(31*time.Second).Unix()), "set the clocks"},
+		"not valid yet":    {set("nbf", now.Add(31*time.Second).Unix()), "not valid before"},
+		"no user":          {without("sub"), `its claim "sub" (sasl.oauthbearer.sub.claim.name)`},
+		"a user of a kind": {set("sub", 7), `its claim "sub"`},
+		"a time of words":  {set("exp", "tomorrow"), "claims can't be read"},
+		"a user with much": {set("sub", strings.Repeat("x", 2000)), "the limit is"},
+		"other claims":     {parts[0] + "." + encode(claims) + "." + parts[2], "its signature is wrong"},
+		"no signature":     {parts[0] + "." + parts[1] + ".", "its signature is wrong"},
+		"somebody else's key": {
+			tokenstest.Sign(t, jose.SigningKey{Algorithm: jose.ES256, Key: foreign}, tokenstest.Claims("root", now, time.Hour)),
+			"its signature is wrong",
+		},
+		"an unknown key":    {strings.Replace(good, parts[0], encode([]byte(`{"alg":"ES256","kid":"key-9"}`)), 1), `the key "key-9" by ES256`},
+		"another algorithm": {strings.Replace(good, parts[0], encode([]byte(`{"alg":"RS256","kid":"key-1"}`)), 1), `the key "key-1" by RS256`},
+		"no algorithm":      {encode([]byte(`{"alg":"none"}`)) + "." + parts[1] + ".", "not a JSON Web Token signed with one of the algorithms RS256"},
+		"a key that all know": {
+			tokenstest.Sign(t, jose.SigningKey{Algorithm: jose.HS256, Key: p.Document()}, tokenstest.Claims("root", now, time.Hour)),
+			"not a JSON Web Token signed with one of the algorithms RS256",
+		},
+		"a password":           {"secret", "not a JSON Web Token"},
+		"nothing":              {"", "not a JSON Web Token"},
+		"the JSON form of JWS": {fmt.Sprintf(`{"protected":%q,"payload":%q,"signature":%q}`, parts[0], parts[1], parts[2]), "not a JSON Web Token"},
 	} {
 		user, _, err := v.Check(t.Context(), c.token, now)
 		if user != "" || !errors.Is(err, tokens.ErrToken) || !strings.Contains(err.Error(), c.want) {
@@ -166,7 +175,10 @@ func TestClocksMayDifferALittle(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for at, ok := range map[time.Duration]bool{-31 * time.Second: false, -30 * time.Second: true, 0: true, time.Minute + 29*time.Second: true, time.Minute + 30*time.Second: false} {
+	for at, ok := range map[time.Duration]bool{
+		-31 * time.Second: false, -30 * time.Second: true, 0: true, time.Minute + 29*time.Second: true,
+		time.Minute + 30*time.Second: false,
+	} {
 		if _, _, err := v.Check(t.Context(), p.Token(tokenstest.Claims("alice", now, time.Minute)), now.Add(at)); (err == nil) != ok {
 			t.Errorf("%s after it was issued for a minute: %v", at, err)
 		}
@@ -219,7 +231,8 @@ func TestProviderMayFail(t *testing.T) {
 	cfg.Refresh = 5 * time.Millisecond
 	v := running(t, cfg)
 	until(t, "it tries again", func() bool { return p.Asked.Load() > 3 })
-	if _, _, err := v.Check(t.Context(), token, now); !errors.Is(err, tokens.ErrToken) || !strings.Contains(err.Error(), "the keys could not be loaded: "+cfg.URL+": the answer is 502 Bad Gateway") {
+	if _, _, err := v.Check(t.Context(), token, now); !errors.Is(err, tokens.ErrToken) ||
+		!strings.Contains(err.Error(), "the keys could not be loaded: "+cfg.URL+": the response is 502 Bad Gateway") {
 		t.Errorf("%v", err)
 	}
 	accepted := func() bool { _, _, err := v.Check(t.Context(), token, now); return err == nil }
@@ -308,7 +321,7 @@ func TestAFileMustHaveKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for want, text := range map[string]string{"no set of keys in JSON": "-----BEGIN", "none of its 0 keys": "{}", "none of its 1 keys": string(text)} {
+	for want, text := range map[string]string{"not a JSON Web Key Set": "-----BEGIN", "none of its 0 keys": "{}", "none of its 1 keys": string(text)} {
 		if _, err := fromFile(t, keysFile(t, []byte(text))); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v; want %q", err, want)
 		}
@@ -326,7 +339,10 @@ func FuzzCheck(f *testing.F) {
 	parts := strings.Split(good, ".")
 	f.Add(good)
 	f.Add(parts[0] + "." + parts[1] + ".")
-	for _, header := range []string{`{"alg":"none"}`, `{"alg":"HS256","kid":"key-1"}`, `{"alg":"ES256","jwk":{"kty":"EC"}}`, `{"alg":"ES256","crit":["b64"],"b64":false}`} {
+	for _, header := range []string{
+		`{"alg":"none"}`, `{"alg":"HS256","kid":"key-1"}`, `{"alg":"ES256","jwk":{"kty":"EC"}}`,
+		`{"alg":"ES256","crit":["b64"],"b64":false}`,
+	} {
 		f.Add(base64.RawURLEncoding.EncodeToString([]byte(header)) + "." + parts[1] + "." + parts[2])
 	}
 	v, err := fromFile(f, p.File())
@@ -350,7 +366,8 @@ func FuzzKeys(f *testing.F) {
 	p := tokenstest.New(f)
 	token := p.Token(tokenstest.Claims("alice", now, time.Hour))
 	f.Add(p.Document())
-	f.Add([]byte(`{"keys":[{"kty":"RSA","n":"AQAB","e":"AQAB","kid":"key-1"},{"kty":"EC","crv":"P-256","x":"AA","y":"AA"},{"kty":"OKP","crv":"Ed25519","x":"AA"}]}`))
+	f.Add([]byte(`{"keys":[{"kty":"RSA","n":"AQAB","e":"AQAB","kid":"key-1"},` +
+		`{"kty":"EC","crv":"P-256","x":"AA","y":"AA"},{"kty":"OKP","crv":"Ed25519","x":"AA"}]}`))
 	path := filepath.Join(f.TempDir(), "keys.json")
 	document := p.Document()
 	f.Fuzz(func(t *testing.T, text []byte) {

@@ -1,5 +1,5 @@
-// Package clock is the interface to time: the current time, timers, and waiting. The simulator
-// replaces it by simulated time.
+// Package clock abstracts the current time, timers and waiting, so that the simulator can
+// substitute simulated time.
 package clock
 
 import "time"

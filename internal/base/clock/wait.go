@@ -118,7 +118,7 @@ func WithTimeout(ctx context.Context, c Clock, d time.Duration) (context.Context
 	}
 }
 
-// timedContext is a context with a deadline by another clock than the system's.
+// timedContext is a context whose deadline is measured on a clock other than the system clock.
 type timedContext struct {
 	context.Context
 	at time.Time

@@ -1,5 +1,5 @@
-// Package cow has a map for state that readers use while it changes: each change makes a new
-// version and copies a small part of the map.
+// Package cow provides a copy-on-write map for state that is read while it changes. Each change
+// creates a new immutable version and copies only a small part of the map.
 package cow
 
 import (

@@ -1,5 +1,5 @@
-// Package crc computes the CRC-32C of joined bytes from the CRCs of their parts, so that bytes
-// whose CRC is known need not be read again.
+// Package crc computes the CRC-32C of concatenated byte ranges from the CRCs of the ranges, so that
+// bytes with a known CRC need not be read again.
 package crc
 
 import "hash/crc32"
@@ -8,8 +8,8 @@ import "hash/crc32"
 // of x³¹.
 const one = 1 << 31
 
-// powers has x^(8·j·256ⁱ) modulo the polynomial of CRC-32C, for each digit j at place i of a length
-// in bytes.
+// powers has x^(8·j·256ⁱ) modulo the polynomial of CRC-32C, for each digit j at position i of a
+// length in bytes.
 var powers = func() (p [4][256]uint32) {
 	step := uint32(one >> 8) // x⁸: one byte
 	for i := range p {
@@ -23,11 +23,11 @@ var powers = func() (p [4][256]uint32) {
 }()
 
 // Combine returns the CRC-32C of a followed by b, given the CRC-32C of each and b's length, n
-// bytes, which must be below 4 GiB. It takes about as long as summing two kilobytes.
+// bytes, which must be below 4 GiB. It takes about as long as checksumming two kilobytes.
 //
-// With n zeros behind a, the CRC of a would be multiplied by x^(8n), and CRCs are added by
-// exclusive or. A CRC begins and ends with all bits inverted, which cancels out here. zlib's
-// crc32_combine does the same for another polynomial.
+// With n zeros after a, the CRC of a would be multiplied by x^(8n), and CRCs are added by exclusive
+// or. A CRC begins and ends with all bits inverted, which cancels out here. zlib's crc32_combine
+// does the same for another polynomial.
 func Combine(a, b uint32, n int) uint32 {
 	for i := 0; n > 0; i++ {
 		if j := n & 0xff; j != 0 {

@@ -1,4 +1,4 @@
-// Package defaults fills the limits that a configuration leaves open.
+// Package defaults fills in default values for the limits that a configuration leaves unset.
 package defaults
 
 import "cmp"

@@ -1,4 +1,4 @@
-// Package loglines joins equal log lines of many partitions.
+// Package loglines aggregates identical log lines from many partitions.
 //
 // A partition logs a line of about 100 bytes when it gets a leader. When one of three nodes with
 // 10,000 partitions dies, each of the others would write about 1,700 such lines at once, and the
@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// burstQuiet ends a burst of equal messages, and burstLongest is when one that does not end is
-	// told all the same.
+	// A burst of identical messages ends after burstQuiet without another one. A burst that does not
+	// end is written after burstLongest.
 	burstQuiet, burstLongest = time.Second, 10 * time.Second
 	// burstSingle is how many lines of a burst are written one by one. More become a single line.
 	burstSingle = 3
@@ -26,20 +26,20 @@ const (
 	burstTopics = 3
 )
 
-// summed are the numbers that such a line has the sums of.
+// summed names the numeric attributes whose totals an aggregated line reports.
 var summed = [...]string{"groups", "ids"}
 
-// partitionLines is a slog.Handler that sums up the lines that partitions log at INFO. When a node
-// starts, dies or stops, the same happens to thousands of them, and no operator reads a line for
-// each. A few lines are written as they are, a second late; more become one line with the same
-// message and the number of partitions. All other lines pass at once. At DEBUG nothing is summed
-// up.
+// partitionLines is a slog.Handler that aggregates the lines that partitions log at INFO. When a
+// node starts, dies or stops, the same happens to thousands of them, and no operator reads a line
+// for each. A few lines are written as they are, a second late; more become one line with the same
+// message and the number of partitions. All other lines pass at once. At DEBUG nothing is
+// aggregated.
 type partitionLines struct {
 	slog.Handler
 	bursts    *bursts
 	topic     string // "" unless the logger is about a topic
 	partition int64  // -1 unless it is about one of its partitions
-	grouped   bool   // attributes do not stand for themselves any more
+	grouped   bool   // WithGroup was called, so further attributes are nested
 }
 
 // bursts has the messages that are not written yet.
@@ -61,8 +61,8 @@ type burst struct {
 	timer       *time.Timer
 }
 
-// Sum returns a logger that sums up, and a function that writes the lines that are held back and
-// ends the summing.
+// Sum returns a logger that aggregates partitions' lines, and a function that writes the buffered
+// lines and stops aggregating.
 func Sum(to *slog.Logger) (log *slog.Logger, flush func()) {
 	b := &bursts{plain: to.Handler(), open: map[string]*burst{}}
 	return slog.New(&partitionLines{Handler: to.Handler(), bursts: b, partition: -1}), b.flush
@@ -112,7 +112,7 @@ func (h *partitionLines) Handle(ctx context.Context, r slog.Record) error {
 	return nil
 }
 
-// hold keeps a line for its burst. It returns false if nothing is held any more.
+// hold buffers a line in its burst. It returns false once flush has been called.
 func (b *bursts) hold(h *partitionLines, r slog.Record) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -185,7 +185,7 @@ func (b *bursts) write(of *burst) {
 	_ = b.plain.Handle(context.Background(), r)
 }
 
-// flush writes everything that is held, in the order in which it began, and holds nothing further.
+// flush writes all buffered bursts in the order in which they began, and turns buffering off.
 func (b *bursts) flush() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -1,6 +1,7 @@
-// Package netlimit bounds how many connections a listener accepts, in total and from one address.
-// It serves HTTP and gRPC servers, which have no such bounds themselves. Excess connections are
-// closed at once, so a client that floods a port delays others only for that long.
+// Package netlimit limits how many connections a listener accepts, in total and per client address.
+// It is used for HTTP and gRPC servers, which have no such limits themselves. Excess connections
+// are closed at once, so a client that floods a port delays others only by the time that this
+// takes.
 package netlimit
 
 import (
@@ -11,8 +12,8 @@ import (
 // Config has the bounds of a listener. 0 means no bound.
 type Config struct {
 	Total, PerAddr int
-	// Refused is called for every connection that is closed for its number, with the reason. It
-	// must not block. May be nil.
+	// Refused is called for every connection that is closed because it exceeds a limit, with the
+	// reason. It must not block. May be nil.
 	Refused func(remote net.Addr, reason string)
 }
 
@@ -90,7 +91,7 @@ func (l *Listener) Refused(reason string) int64 {
 	return l.refused[reason]
 }
 
-// closed uncounts a connection.
+// closed removes a connection from the counts.
 func (l *Listener) closed(addr string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -1,6 +1,6 @@
-// Package probe names rare situations in the code, so that the simulator can say which of them no
-// seed has reached. A rare situation without a probe is a gap in the tests. Counting costs an
-// atomic addition.
+// Package probe provides coverage counters for rare code paths, so that the simulator can report
+// which of them no seed has reached. A rare path without a probe is a gap in the tests. A hit costs
+// one atomic addition.
 package probe
 
 import (

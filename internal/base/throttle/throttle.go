@@ -1,7 +1,7 @@
-// Package throttle bounds the bandwidth of replicas that catch up, with Kafka's replication quotas
-// (KIP-73). A node has two budgets of bytes a second: leader.replication.throttled.rate for
-// sending, and follower.replication.throttled.rate for receiving. The configs of a topic say which
-// replicas' traffic counts.
+// Package throttle implements Kafka's replication quotas (KIP-73), which limit the bandwidth of
+// replicas that are catching up. A node has two limits in bytes per second:
+// leader.replication.throttled.rate for sending, and follower.replication.throttled.rate for
+// receiving. Topic configs select the throttled replicas.
 //
 // Nothing here waits or reads a clock. A sender asks how long to wait, and reports the bytes that
 // it has sent. Everything is safe for concurrent use.
@@ -104,7 +104,7 @@ func (l *Limit) Rate() int64 {
 	return l.perSecond
 }
 
-// Piece returns the size for a piece of at most size bytes, so that it takes about a second at
+// Piece caps a chunk size, so that sending the chunk at the current rate takes about a second at
 // most.
 func (l *Limit) Piece(size int) int { return int(max(1, min(int64(size), l.rate()))) }
 
@@ -194,8 +194,8 @@ func (r *Replication) Receives(topic string, partition, node int32) bool {
 	return follower.Has(partition, node)
 }
 
-// Earned returns the tokens that a bucket gets in a time, at a rate for each second.
+// Earned returns the tokens that a token bucket gains in the duration d, at rate tokens per second.
 //
 // The conversion rounds the product. Without it, Go may fuse the multiplication with the caller's
-// addition, and a simulated run would differ between processors.
+// addition, and a simulated run would differ between CPUs.
 func Earned(d time.Duration, rate float64) float64 { return float64(d.Seconds() * rate) }

@@ -1,4 +1,4 @@
-// Package version knows which build of Chronik runs.
+// Package version reports the version and build information of the running binary.
 package version
 
 import (
@@ -37,7 +37,7 @@ type Build struct {
 	Platform string `json:"platform"`
 }
 
-// This returns the build that runs.
+// This returns the build of the running binary.
 func This() Build {
 	info, _ := debug.ReadBuildInfo()
 	return read(info)

@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	directBytes = 2 << 20 // of one direct write, at most: a huge page
-	directCount = 8       // direct writes of a process at a time
+	directBytes = 2 << 20 // the maximum size of one direct write: a huge page
+	directCount = 8       // the maximum number of concurrent direct writes in a process
 )
 
-// directBuffers returns the idle buffers, or nil if the system has no huge pages. From scattered
-// pages a disk takes direct writes more slowly than those of the page cache. The buffers stay until
-// the process ends.
+// directBuffers returns the idle buffers, or nil if the system has no huge pages. Direct writes
+// from scattered pages are slower than writes through the page cache. The buffers stay until the
+// process ends.
 var directBuffers = sync.OnceValue(func() chan []byte {
 	mode, err := os.ReadFile("/sys/kernel/mm/transparent_hugepage/enabled")
 	if err != nil || bytes.Contains(mode, []byte("[never]")) {

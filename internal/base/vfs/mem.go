@@ -21,7 +21,7 @@ const unlimited = 1 << 40
 //     cut the power: then each of these survives or not, independently of the others, unless it was
 //     synced.
 //   - Kill ends the process, as kill -9 does.
-//   - Inject makes operations fail or stall, SetCapacity makes the disk full, FlipBit damages it.
+//   - Inject makes operations fail or stall, SetCapacity makes the disk full, FlipBit corrupts it.
 //
 // Where file systems differ, Mem is stricter than most. A synced file may be lost if its name was
 // not synced. A directory that was not synced into its parent may be lost with everything in it.

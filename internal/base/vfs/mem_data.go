@@ -49,8 +49,8 @@ type fileData struct {
 	// then can only be on the disk if the truncation is.
 	durSize, minSize int64
 	pages            int64 // allocated
-	// spoiled says that bytes have changed without being written. A machine notices that once it
-	// reads them from its disk, so that from then on nothing of the file counts as cached.
+	// tainted says that bytes have changed without being written. A machine notices that once it reads
+	// them from its disk, so that from then on nothing of the file counts as cached.
 	spoiled bool
 	sent    []sent // parts that the kernel may still be sending; a power cut ends that
 }

@@ -47,7 +47,7 @@ type Fault struct {
 	Delay time.Duration // how much longer the operation takes: see TakeStall
 }
 
-// Injected is a fault in place.
+// Injected is an active fault.
 type Injected struct {
 	m     *Mem
 	fault Fault

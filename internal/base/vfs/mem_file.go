@@ -260,7 +260,7 @@ func (d *fileData) sending(off int64, now time.Time) bool {
 	return slices.ContainsFunc(d.sent, func(s sent) bool { return s.end > off && now.Sub(s.at) <= kernelKeeps })
 }
 
-// spoils says whether a write of b at off changes bytes that a slow client has yet to get.
+// overwritesSent says whether a write of b at off changes bytes that a slow client has yet to get.
 func (d *fileData) spoils(b []byte, off int64, now time.Time) bool {
 	return slices.ContainsFunc(d.sent, func(s sent) bool {
 		from, to := max(s.off, off), min(s.end, off+int64(len(b)))

@@ -196,8 +196,8 @@ func (m *Mem) commitDir(dir *inode) {
 	m.pending = later
 }
 
-// place is the result of following a path: the directories in it, the last name, and the file or
-// directory with that name, nil if there is none. The root has neither parent nor name.
+// resolvedPath is the result of following a path: the directories in it, the last name, and the
+// file or directory with that name, nil if there is none. The root has neither parent nor name.
 type place struct {
 	via  []*inode // root first, parent last
 	name string

@@ -62,7 +62,7 @@ func (f *osFile) WriteVecAt(bufs [][]byte, off int64) (int, error) {
 			return total, err
 		}
 		if n <= 0 {
-			// Nothing was written, and there is no error: do not try forever.
+			// Nothing was written, and there is not an error: do not try forever.
 			return total, &fs.PathError{Op: "pwritev", Path: f.Name(), Err: io.ErrShortWrite}
 		}
 	}

@@ -4,7 +4,7 @@ import "errors"
 
 // DropCache asks the operating system to drop f's bytes [off, off+n) from the page cache, as far as
 // they are on disk. A reader that checks a whole disk calls it, so that it reads from the disk and
-// not from memory, and does not displace files that others use. It promises nothing.
+// not from memory, and does not displace files that others use. It guarantees nothing.
 func DropCache(f File, off, n int64) {
 	if d, ok := f.(interface{ dropCache(off, n int64) }); ok && n > 0 {
 		d.dropCache(off, n)
@@ -14,9 +14,9 @@ func DropCache(f File, off, n int64) {
 // PageBytes is the unit of WriteDirect.
 const PageBytes = 4096
 
-// WriteDirect is f.WriteVecAt for whole pages that nobody will read soon. Where the system can, it
-// writes them past the page cache, and waits for the disk. That takes much less processor time. The
-// bytes need a sync all the same.
+// WriteDirect is f.WriteVecAt for whole pages that will not be read soon. Where the system supports
+// it, the write bypasses the page cache and waits for the disk, which takes much less CPU time. The
+// bytes still need a sync.
 func WriteDirect(f File, bufs [][]byte, off int64) (int, error) {
 	if d, ok := f.(interface {
 		writeDirect(bufs [][]byte, off int64) (int, error)
@@ -46,10 +46,10 @@ func Resident(f File, off, n int64) bool {
 // are not on the disk yet.
 func Evict(f File, size int64) bool {
 	e, ok := f.(interface{ evict(size int64) bool })
-	return !ok || e.evict(size) // else the system can't send from there
+	return !ok || e.evict(size) // a file without evict does not support Send either
 }
 
-// TruncateSent is f.Truncate for a file of which the kernel may still be sending bytes behind size,
+// TruncateSent is f.Truncate for a file of which the kernel may still be sending bytes after size,
 // perhaps for an earlier process. The client gets the old bytes, whatever is written afterwards.
 // Truncate alone fills the rest of the new last page with zeros, and later writes go to that page.
 // Nothing else may use f meanwhile.

@@ -10,11 +10,12 @@ import (
 
 const (
 	// shrinkPages is how many pages a Shrinker frees at a time. No folio of Linux's page cache is
-	// larger. So no cut falls inside a folio, which would zero bytes that a socket may still send.
+	// larger. So no truncation falls inside a folio, which would zero bytes that a socket may still
+	// send.
 	shrinkPages = 2048
 	// After each step a Shrinker rests for shrinkRest times the step's duration, and a second at most.
 	shrinkRest = 3
-	// shrinkFiles and shrinkBytes bound what waits.
+	// shrinkFiles and shrinkBytes limit the number and the total size of the queued files.
 	shrinkFiles = 32
 	shrinkBytes = 32 << 30
 )
@@ -73,13 +74,14 @@ func (s *Shrinker) Remove(name string) bool {
 	return true
 }
 
-// worthShrinking says whether a file of size bytes is freed in steps while so many bytes wait.
+// worthShrinking reports whether a file of size bytes should be freed in steps, given the bytes
+// that are already queued.
 func worthShrinking(size, waiting int64) bool {
 	return size > shrinkStep() && waiting+size <= shrinkBytes
 }
 
-// crowded says whether the disk is more than three quarters full, so that space matters more than
-// pauses do.
+// lowOnSpace says whether the disk is more than three quarters full, so that space matters more
+// than pauses do.
 func (s *Shrinker) crowded() bool {
 	free, _ := s.fs.FreeSpace(s.dir) // It is 0 if it is unknown.
 	total, err := s.fs.TotalSpace(s.dir)

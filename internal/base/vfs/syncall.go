@@ -6,10 +6,10 @@ import (
 	"sync/atomic"
 )
 
-// mostSyncs bounds the calls of SyncAll at a time, each of which takes a thread.
+// mostSyncs limits the concurrent syncs of one SyncAll, each of which takes a thread.
 const mostSyncs = 256
 
-// SyncAll calls SyncData of several files Together. The errors are joined.
+// SyncAll calls SyncData on several files concurrently (see Together), and joins the errors.
 func SyncAll(files []File) error {
 	if len(files) == 1 {
 		return files[0].SyncData()
@@ -19,9 +19,9 @@ func SyncAll(files []File) error {
 	return errors.Join(errs...)
 }
 
-// Together calls do with the index of each of the files of one FS, and returns when all calls have
-// ended. Up to most of them run at a time if the files belong to the operating system. A simulated
-// disk gets them in order, because it decides by the order which one fails.
+// Together calls do with the index of each file, and waits for all calls. The files must belong to
+// one FS. For operating system files the calls run concurrently, limited by the argument most. On a
+// simulated disk they run sequentially, because their order decides which one fails.
 func Together(files []File, most int, do func(i int)) {
 	var next atomic.Int64
 	work := func() {

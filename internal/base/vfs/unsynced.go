@@ -1,8 +1,8 @@
 package vfs
 
-// Unsynced is the operating system's file system, which is never asked to write anything to the
-// disk at once. Written data survives the end of the process, but not a power cut. It is for
-// brokers whose data is thrown away: their tests would spend most of their time on fsync.
+// Unsynced is the operating system's file system with fsync disabled. Written data survives the end
+// of the process, but not a power cut. It is for brokers whose data is thrown away: their tests
+// would spend most of their time on fsync.
 type Unsynced struct{ OS }
 
 var _ FS = Unsynced{}

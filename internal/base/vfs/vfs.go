@@ -1,4 +1,4 @@
-// Package vfs is the interface to the file system: few calls, explicit offsets, explicit
+// Package vfs abstracts the file system behind a small interface with explicit offsets and explicit
 // durability.
 //
 // Everything that uses a disk takes an FS, so that the same code runs on the operating system (OS)
@@ -6,8 +6,8 @@
 //
 // The rules of durability, for every implementation:
 //
-//   - Written bytes are durable once Sync or SyncData of that File has returned nil. That promises
-//     nothing about the file's name.
+//   - Written bytes are durable once Sync or SyncData of that File has returned nil. That
+//     guarantees nothing about the file's name.
 //   - A created, linked, renamed or removed name is durable once SyncDir of its directory has
 //     returned nil. The name of a new directory needs SyncDir of its parent; MkdirAllSync does
 //     that.
@@ -39,7 +39,7 @@ type FS interface {
 	OpenReadWrite(name string) (File, error)
 	// Remove removes a file or an empty directory. Open files stay readable.
 	Remove(name string) error
-	// RemoveAll removes a file or a directory with everything in it. It is no error if name does
+	// RemoveAll removes a file or a directory with everything in it. It is not an error if name does
 	// not exist.
 	RemoveAll(name string) error
 	// Rename renames a file. It replaces newname atomically, if that exists.
@@ -84,7 +84,7 @@ type File interface {
 	// SyncData makes data durable, and the length if it changed (fdatasync).
 	SyncData() error
 	// StartWriteback asks the kernel to begin writing the bytes [off, off+n) to the disk. It
-	// promises nothing.
+	// guarantees nothing.
 	StartWriteback(off, n int64) error
 	// Name returns the name the file was opened under.
 	Name() string

@@ -20,11 +20,11 @@ type BucketUsage struct {
 	// OnlyLocal is not in the bucket. Waiting is the part of it that belongs to tiered topics.
 	OnlyLocal int64 `json:"only_local"`
 	Waiting   int64 `json:"waiting"`
-	// Overdue is for how many seconds a partition has been behind with its uploads, at most.
+	// Overdue is the longest upload delay of any partition, in seconds.
 	Overdue int64 `json:"overdue_seconds"`
 	// Restoring counts the partitions that serve no clients yet, because they are being restored.
 	Restoring int `json:"restoring"`
-	// Problems has the first few reasons for which work fails.
+	// Problems lists the first few object storage errors.
 	Problems []string `json:"problems,omitempty"`
 	// MoreProblems counts those that Problems leaves out.
 	MoreProblems int `json:"more_problems,omitempty"`
@@ -63,8 +63,8 @@ func (u *BucketUsage) Add(o BucketUsage) {
 	}
 }
 
-// Answering returns u as the answer to q. It is that already unless it comes from release 0.4.0,
-// which has only the texts of the problems to tell their topics and the losses by.
+// Answering filters u for q. Only a response from release 0.4.0 needs that: it ignores the query, so topics and
+// losses must be parsed from the problem texts.
 func (u BucketUsage) Answering(q BucketQuery) BucketUsage {
 	if u.Topic == q.Topic {
 		return u
@@ -84,7 +84,7 @@ func (u BucketUsage) Answering(q BucketQuery) BucketUsage {
 	return u
 }
 
-// BucketStatus is the state of a cluster's bucket, as far as its nodes answer.
+// BucketStatus is the state of a cluster's object storage, aggregated over the nodes that respond.
 type BucketStatus struct {
 	BucketUsage
 	Backups []objformat.Backup `json:"backups"` // the oldest first
@@ -94,7 +94,7 @@ type BucketStatus struct {
 	Interval int64 `json:"backup_interval_ms"`
 }
 
-// BucketCommand asks a cluster for one thing.
+// BucketCommand requests one backup or restore operation.
 type BucketCommand struct {
 	// Create and Delete are names of backups.
 	Create, Delete string `json:",omitempty"`

@@ -6,7 +6,7 @@ type Claim struct {
 	Node int32 `json:"node"`
 	// Why says what keeps the cluster from retiring the old directory.
 	Why string `json:"why"`
-	// Needed is how many partitions have confirmed no majority without the old directory. It is 0
-	// if the node waits for another reason, which giving the directory up would not remove.
+	// Needed counts the partitions that have not confirmed a majority without the old directory. It is 0 if the
+	// node waits for another reason, which abandoning the directory would not resolve.
 	Needed int `json:"needed"`
 }

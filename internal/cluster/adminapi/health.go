@@ -1,15 +1,15 @@
 package adminapi
 
-// The client ids of Chronik's own tools. A node that is cut off answers them with its own view, which
-// they need to explain a lost majority. It sends other clients on to the other nodes.
+// The client ids of Chronik's own tools. A network-partitioned node answers them with its own view, which they
+// need to explain a lost majority. It redirects other clients to the other nodes.
 const (
 	CommandLineClient = "chronik"
 	ConsoleClient     = "chronik-console"
 )
 
-// Health is a node's verdict on the nodes of its cluster.
+// Health is one node's assessment of the nodes in its cluster.
 type Health struct {
-	Node int32      `json:"node"` // that answers
+	Node int32      `json:"node"` // the responding node
 	Sick []Sickness `json:"sick,omitempty"`
 	// UnknownRacks are some of the racks that leader.racks or its default name, and no node has.
 	UnknownRacks []string `json:"unknown_racks,omitempty"`
@@ -30,17 +30,16 @@ type Clock struct {
 	PostponedMillis int64 `json:"postponed_ms"`
 }
 
-// Sickness says why a node leads only what the others can't.
+// Degradation says why a node is degraded. Such a node leads only the partitions that no other node can.
 type Sickness struct {
 	Node int32 `json:"node"`
 	// Cause is processor, disk, network or link. Readers show others as they are.
 	Cause string `json:"cause"`
-	// DelayMillis is how long entries wait for that on the node, and OthersMillis on a majority
-	// without it.
+	// DelayMillis is the node's latency for that cause, and OthersMillis that of a majority without it.
 	DelayMillis  int64 `json:"delay_ms"`
 	OthersMillis int64 `json:"others_ms"`
 	// Peer is the other end of a broken link, and nil with any other cause.
 	Peer *int32 `json:"peer,omitempty"`
-	// ProbationMillis is how much longer the node must stay sound. It is 0 while the fault lasts.
+	// ProbationMillis is how much longer the node must stay healthy. It is 0 while the fault lasts.
 	ProbationMillis int64 `json:"probation_ms"`
 }

@@ -9,7 +9,8 @@ const NoShareSession = math.MinInt32
 // Jobs describes the unfinished records of a share group in one partition, if the group lets them wait
 // or keeps them.
 type Jobs struct {
-	// Scheduled counts those that wait for their time, and Blocked the others that wait for their key.
+	// Scheduled counts the records that are not due yet, and Blocked the others that wait for an earlier record
+	// with the same key.
 	Scheduled int64 `json:"scheduled,omitempty"`
 	Blocked   int64 `json:"blocked,omitempty"`
 	// Risk is a share.Risk.

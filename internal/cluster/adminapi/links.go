@@ -43,8 +43,8 @@ type MirrorStatus struct {
 
 // Progress says how far a partition, or several, are behind their source, or were at the promotion.
 type Progress struct {
-	// Lag is in offsets, by the last known end of the source. LagMs is the age of the newest such
-	// end that was reached.
+	// Lag is the distance to the source's last known end offset. LagMs is the age of the newest source end offset
+	// that the mirror has reached.
 	Lag   int64 `json:"lag"`
 	LagMs int64 `json:"lag_ms"`
 	// Missed counts the offsets that the source deleted before they were copied.
@@ -104,7 +104,8 @@ type LinkedTopic struct {
 
 // Compared is the result of comparing a part of a partition with its source.
 type Compared struct {
-	// Next is where to go on, and End where the decided records that both sides have end.
+	// Next is the offset at which to continue. End is the end of the records that both sides have outside open
+	// transactions.
 	Next, End int64
 	// Equal counts records. Compacted counts those of a compacted topic that one side lacks.
 	Equal, Compacted int64

@@ -1,6 +1,6 @@
-// Package adminapi is Chronik's own admin protocol: what its tools ask a node that Kafka's protocol
-// has no field for. The messages travel in tagged fields of Kafka's APIs (KIP-482). A receiver skips
-// a field that it does not know, so every caller must cope with an answer that lacks its field.
+// Package adminapi defines Chronik's admin extensions to the Kafka protocol. The messages travel in tagged
+// fields of Kafka's APIs (KIP-482). A receiver skips unknown fields, so every caller must handle a response
+// that lacks its field.
 //
 // docs/internals/admin-protocol.md gives the permissions for each tag, and says how to add one.
 package adminapi
@@ -21,8 +21,8 @@ const (
 	// the changes that the node does not know to be committed.
 	UndecidedTag uint32 = 0x63_6863
 
-	// DamagedTag is empty. If DescribeLogDirs has it, so have the answer, and each of its partitions
-	// whose replica has known damage.
+	// DamagedTag is empty. If a DescribeLogDirs request has it, it is set on the response and on each partition
+	// whose replica is known to be corrupt.
 	DamagedTag uint32 = 0x63_6864
 
 	// HealthTag is empty in DescribeCluster, and has a Health in the answer.
@@ -43,8 +43,8 @@ const (
 	// no ACL helps.
 	SuperOnlyTag uint32 = 0x63_6870
 
-	// QueueLimitTag is in those partitions of an answer to DescribeShareGroupOffsets in which a bound
-	// keeps records from the group. It has the name of the bound (share.Limit) as plain text.
+	// QueueLimitTag is in those partitions of an answer to DescribeShareGroupOffsets in which a limit blocks
+	// delivery to the group. It has the name of the limit (share.Limit) as plain text.
 	QueueLimitTag uint32 = 0x63_6871
 
 	// JobsTag is in those partitions of an answer to DescribeShareGroupOffsets that have something to say
@@ -69,6 +69,6 @@ const (
 	// directory for the one that has a Claim.
 	AbandonTag uint32 = 0x63_6878
 
-	// LettersTag has a LettersQuery in DescribeCluster, and a LettersStatus in the answer.
+	// DeadLetterTag has a DeadLetterQuery in DescribeCluster, and a DeadLetterStatus in the response.
 	LettersTag uint32 = 0x63_687a
 )

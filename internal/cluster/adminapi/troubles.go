@@ -1,11 +1,11 @@
 package adminapi
 
-// Trouble is a node's own word on why its replicas of a topic do not work.
+// Trouble is a node's report of why its replicas of a topic are unhealthy.
 type Trouble struct {
 	Cause      Cause   `json:"cause"`
 	Topic      string  `json:"topic"`
 	Partitions []int32 `json:"partitions"`
-	Detail     string  `json:"detail,omitempty"` // the error of the first one; with LettersWait, of all
+	Detail     string  `json:"detail,omitempty"` // the first partition's error; with DeadLettersBlocked, that of all
 	User       int     `json:"user,omitempty"`   // with Forbidden: the id under which the node runs
 }
 
@@ -20,8 +20,8 @@ const (
 	Fenced    Cause = "fenced"    // the replica can't be trusted
 	Refilled  Cause = "refilled"  // it has started empty, in place of a lost one
 
-	NeedsAllVotes Cause = "caching"    // after a crash with write.caching, a majority elects nobody
+	NeedsAllVotes Cause = "caching"    // after a crash with write.caching, an election needs every replica's vote
 	Recovering    Cause = "recovering" // the leader of the metadata says what a recovery waits for
 	Regrowing     Cause = "regrowing"  // after a recovery, the partition has yet to get its replicas back
-	LettersWait   Cause = "letters"    // a share group's dead letters lack a topic that takes them, or a permission
+	LettersWait   Cause = "letters"    // a share group lacks a usable dead-letter topic, or the permission to write to it
 )

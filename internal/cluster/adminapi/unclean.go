@@ -6,8 +6,8 @@ const (
 	UncleanExecute byte = 1
 )
 
-// UncleanWithoutBucket is added to either value to give up the records that only the bucket has.
-// A node of 0.4.0 answers both sums with its plan.
+// UncleanWithoutBucket is added to either value to abandon the records that exist only in object storage. A
+// node of 0.4.0 answers both combinations with its plan.
 const UncleanWithoutBucket byte = 2
 
 // UncleanOrder is the meaning of that byte.

@@ -1,9 +1,8 @@
-// Package balancer keeps the load of a cluster's nodes even, and has each node lead only the Raft
-// groups that it should.
+// Package balancer balances replicas and leaderships across the nodes of a cluster.
 //
-// On the leader of the metadata it collects the nodes' reports, and has the controller start the
-// moves that package placement plans. On every node it gives leaderships away: to the preferred
-// leaders from time to time, and all of them when the node stops or is unfit.
+// On the metadata leader it collects the nodes' reports, and has the controller start the reassignments that
+// package placement plans. On every node it transfers leaderships: periodically to the preferred leaders, and
+// all of them when the node stops or becomes ineligible to lead.
 package balancer
 
 import (
@@ -30,8 +29,8 @@ type Peers interface {
 	rpc.Caller
 }
 
-// Balancer is one node's part in the balance. All exported fields are required. Its loops run until
-// their context ends, each in a goroutine of the caller.
+// Balancer runs the balancing loops of one node. All exported fields are required. Its loops run until their
+// context ends, each in a goroutine of the caller.
 type Balancer struct {
 	Node       int32
 	Clock      clock.Clock
@@ -45,7 +44,7 @@ type Balancer struct {
 	Report func() *gossip.Report
 	// Factors returns how many replicas the partitions of each internal topic should have.
 	Factors func() map[string]int
-	// Health returns the verdict on sick nodes.
+	// Health returns which nodes are degraded.
 	Health func() *health.Status
 	// LeaderRacks returns the racks in which a topic's leaders should be, the best first.
 	LeaderRacks func(*metadata.Image, *metadata.Topic) []string
@@ -55,7 +54,7 @@ type Balancer struct {
 }
 
 const (
-	// balanceInterval is how often the leader of the metadata looks whether something should move.
+	// balanceInterval is how often the metadata leader checks whether to reassign partitions.
 	balanceInterval = 2 * time.Second
 	// reportInterval is how often it asks the others for their reports.
 	reportInterval = 30 * time.Second
@@ -66,7 +65,8 @@ const (
 // Run has the cluster make use of nodes that join it, and keeps the load of the nodes even.
 func (b *Balancer) Run(ctx context.Context) {
 	var use controller.Usage
-	growing, moving := troubled{ctx, b.Logger, "the cluster's own data stays where it is for now"}, troubled{ctx, b.Logger, "partitions stay where they are for now"}
+	growing, moving := troubled{ctx, b.Logger, "could not update the metadata voters or add replicas; will retry"},
+		troubled{ctx, b.Logger, "could not rebalance partitions; will retry"}
 	var grown, moved string
 	for interval := balanceInterval; clock.Sleep(ctx, b.Clock, interval) == nil; {
 		if !b.Controller.Leads() {
@@ -84,7 +84,7 @@ func (b *Balancer) Run(ctx context.Context) {
 	}
 }
 
-// troubled logs why something does not go on, once for each reason.
+// failureLog logs why a task fails, and suppresses repeats of the same error.
 type troubled struct {
 	ctx  context.Context
 	log  *slog.Logger
@@ -137,6 +137,6 @@ func (b *Balancer) askReport(ctx context.Context, node int32) *gossip.Report {
 			return r
 		}
 	}
-	b.Logger.Debug("a node does not report its disk and its partitions", "node", node, "error", err)
+	b.Logger.Debug("could not get a node's disk and partition report", "node", node, "error", err)
 	return nil
 }

@@ -9,12 +9,11 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
-// HandOver hands all leaderships that this node has now to other replicas, and returns how many are
-// left when ctx ends.
+// TransferLeaderships transfers all leaderships that this node has now to other replicas, and returns how many
+// are left when ctx ends.
 //
-// Leaderships that this node gets meanwhile do not count. Otherwise several nodes that stop
-// together would hand leaderships to each other until ctx ends. If no peer can be reached, HandOver
-// returns at once.
+// Leaderships that this node gets meanwhile do not count. Otherwise several nodes that stop together would pass
+// leaderships to each other until ctx ends. If no peer can be reached, TransferLeaderships returns at once.
 func (b *Balancer) HandOver(ctx context.Context, electionTimeout time.Duration) (left int) {
 	type leadership struct {
 		replica *multiraft.Replica
@@ -50,10 +49,10 @@ func (b *Balancer) HandOver(ctx context.Context, electionTimeout time.Duration) 
 	}
 }
 
-// successor returns the node that is to lead a Raft group after this one. If all members can be
-// reached it is -1, which lets Raft choose the most advanced. Otherwise it is one of those that
-// can: Raft notices a dead replica only after an election timeout, and could choose it until then.
-// The next turn gives the next of them, because a member may be a learner, or unfit to lead.
+// successor returns the node that is to lead a Raft group after this one. If all members can be reached it is
+// -1, which lets Raft choose the most advanced. Otherwise it is one of those that can: Raft notices a dead
+// replica only after an election timeout, and could choose it until then. The next turn gives the next of them,
+// because a member may be a learner, or ineligible to lead.
 func (b *Balancer) successor(r *multiraft.Replica, turn int) int32 {
 	var reachable []int32
 	all := true

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// handOverPause is the time between two groups of leaderships that go back to the preferred
-	// leaders, so that producers notice nothing.
+	// transferPause is the pause between batches of transfers to preferred leaders, which keeps them from
+	// disturbing producers.
 	handOverPause = 100 * time.Millisecond
 	handOverGroup = 20
 	// promptInterval is how often a node looks for leaderships that should not wait for the next
@@ -20,9 +20,9 @@ const (
 	promptInterval = 3 * time.Second
 )
 
-// PreferLeaders gives this node's leaderships back to the preferred leaders once in each interval, or
-// never if that is 0. Two kinds go sooner: those that belong in another rack, and those of a node that
-// was sick.
+// PreferLeaders gives this node's leaderships back to the preferred leaders once in each interval, or never if
+// that is 0. Two kinds go sooner: those that belong in another rack, and those of a node that was recently
+// degraded.
 func (b *Balancer) PreferLeaders(ctx context.Context, interval time.Duration) {
 	pause := promptInterval
 	if interval > 0 {
@@ -39,11 +39,11 @@ func (b *Balancer) PreferLeaders(ctx context.Context, interval time.Duration) {
 	}
 }
 
-// round is one look at a node's leaderships.
+// round is one pass over a node's leaderships.
 type round struct {
 	img  *metadata.Image
 	self int32
-	// rebalances says that leaderships go back to first replicas at all, and due that it is time for that.
+	// rebalances means that automatic leader rebalancing is enabled, and due that its interval has elapsed.
 	rebalances, due bool
 	// able says whether a node's replica can lead, and share is health.Status.Share.
 	able  func(raftGroup uint64, node int32) bool
@@ -97,7 +97,7 @@ func (b *Balancer) prefer(ctx context.Context, r round) {
 		}
 	}
 	if n > 0 {
-		b.Logger.Info("leaderships go back to the preferred leaders", "partitions", n)
+		b.Logger.Info("transferring leadership to the preferred leaders", "partitions", n)
 	}
 }
 

@@ -15,7 +15,7 @@ func TestWhereALeadershipGoes(t *testing.T) {
 		name, racks string
 		due, off    bool
 		unable      int32
-		returned    int // node 1's share after a sickness; 0: it was not sick
+		returned    int // node 1's share after its recovery; 0: it was not degraded
 		want        int32
 	}{
 		{name: "between rebalances it stays", want: -1},

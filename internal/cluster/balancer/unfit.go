@@ -24,7 +24,7 @@ type reasons struct {
 	all reason
 }
 
-// setUnfit records whether a reason applies, and returns whether that has changed.
+// setIneligible records whether a reason applies, and returns whether that has changed.
 func (b *Balancer) setUnfit(why reason, applies bool) (changed bool) {
 	u := &b.unfit
 	u.mu.Lock()
@@ -37,11 +37,11 @@ func (b *Balancer) setUnfit(why reason, applies bool) (changed bool) {
 	return true
 }
 
-// DiskFull has this node lead nothing while its disk is full.
+// DiskFull makes this node ineligible to lead while its disk is full.
 func (b *Balancer) DiskFull(full bool) { b.setUnfit(diskFull, full) }
 
-// ImageChanged has this node lead nothing while the metadata say that it is drained, or that it
-// lacks a listener of the other nodes.
+// ImageChanged makes this node ineligible to lead while the metadata say that it is drained, or that it lacks a
+// listener of the other nodes.
 func (b *Balancer) ImageChanged() {
 	b.setUnfit(drained, controller.Drains(b.Image().BrokerConfigs[b.Node]))
 	gaps := metadata.ListenerGaps(b.Image().Nodes)
@@ -51,7 +51,8 @@ func (b *Balancer) ImageChanged() {
 	case applies:
 		for _, g := range gaps {
 			if g.Common() && !slices.Contains(g.Serving, b.Node) {
-				b.Logger.Warn("the node is registered without a listener of the others, so it gets and leads partitions only if no other node can: add the listener with --kafka-addr",
+				b.Logger.Warn("the node is registered without a listener of the others, so it gets and leads partitions "+
+					"only if no other node can: add the listener with --kafka-addr",
 					"listener", g.Listener, "protocol", g.Protocol, "nodes", g.Serving)
 			}
 		}
@@ -60,6 +61,6 @@ func (b *Balancer) ImageChanged() {
 	}
 }
 
-// WrongClock has this node lead nothing while its machine's clock is wrong. A leader uploads to object
+// WrongClock makes this node ineligible to lead while its machine's clock is wrong. A leader uploads to object
 // storage, which checks that clock.
 func (b *Balancer) WrongClock(wrong bool) { b.setUnfit(wrongClock, wrong) }

@@ -103,8 +103,8 @@ type ConfigChange struct {
 	// KeepOnly, if not empty, removes the configs of a broker that neither it nor Ops name. A
 	// leader of an earlier release ignores it.
 	KeepOnly []string
-	// Director, unless it is the zero value, directs a group's dead letters from now on. The
-	// controller fills in its Topic. A leader of release 0.4.0 ignores it.
+	// Director, unless it is the zero value, becomes the user whose ACLs authorize the group's dead-letter writes.
+	// The controller fills in its Topic. A leader of release 0.4.0 ignores it.
 	Director metadata.Director
 }
 

@@ -13,9 +13,9 @@ import (
 // applyBatch applies one entry of the metadata log. Its outcome depends only on the builder's state
 // and the batch, so that every replica comes to the same state and refuses the same commands.
 //
-// A refusal means that the log is sound, and that every replica refuses the command: it is checked
-// completely before it changes anything. damage means that this version cannot apply the entry, so
-// the replica must stop, or its state would differ from that of the others.
+// A refusal means that the log is intact, and that every replica refuses the command: it is checked completely
+// before it changes anything. damage means that this version cannot apply the entry, so the replica must stop,
+// or its state would differ from that of the others.
 func applyBatch(b *metadata.Builder, index uint64, batch *controllerpb.Batch) (refusal, damage error) {
 	if batch.BaseIndex != b.Index() {
 		return fmt.Errorf("%w: taken at index %d, the state is at %d", errStale, batch.BaseIndex, b.Index()), nil
@@ -145,7 +145,8 @@ func notRetired(b *metadata.Builder, n *metadata.Node) error {
 		return nil
 	}
 	return refuse(ErrNodeIdentity, "data directory %s is that of a node that was removed from the cluster, or has run with another directory since: "+
-		"to come back, start the node with an empty --data-dir. If records were given up with this one, keep it: chronik log dump --committed reads them", n.Dir)
+		"to come back, start the node with an empty --data-dir. If records were given up with this one, keep it: "+
+		"chronik log dump --committed reads them", n.Dir)
 }
 
 func applyCreateTopics(b *metadata.Builder, op *controllerpb.CreateTopics) (refusal, damage error) {

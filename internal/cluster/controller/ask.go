@@ -52,7 +52,7 @@ func (c *Controller) ask(ctx context.Context, a *controllerpb.Ask, items int) (*
 		return &controllerpb.Answer{}, nil
 	}
 	if items > c.cfg.Limits.Items {
-		return nil, refuse(ErrPolicy, "%d items in one request, at most %d are taken", items, c.cfg.Limits.Items)
+		return nil, refuse(ErrPolicy, "%d items in one request, at most %d are allowed", items, c.cfg.Limits.Items)
 	}
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
@@ -199,7 +199,7 @@ func (t *attempts) target() int32 {
 		return -1
 	}
 	slices.Sort(peers)
-	// The turn goes by id. A position would skip nodes, because the list lacks the silent one.
+	// The round robin goes by node id. An index would skip nodes, because the list omits the unreachable one.
 	t.turn = peers[max(0, slices.IndexFunc(peers, func(id int32) bool { return id > t.turn }))]
 	return t.turn
 }
@@ -263,7 +263,7 @@ func (c *Controller) execute(ctx context.Context, a *controllerpb.Ask) (*control
 	if n := ans.Node; n != nil && !n.Voter && len(ans.Items) == 1 && ans.Items[0].Error == nil {
 		g := c.group.Load()
 		if g == nil || g.Membership == nil {
-			return nil, refuse(ErrPolicy, "this cluster takes no further nodes")
+			return nil, refuse(ErrPolicy, "this cluster does not accept new nodes")
 		}
 		if err := g.AddLearner(ctx, n.MetadataReplica, n.Id); err != nil {
 			// The node is registered. When the request is repeated, it becomes a learner.

@@ -15,16 +15,16 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// movesAtOnce is how many partitions get new replicas at a time. A node fills few at a time anyway,
-// and a waiting move can't be planned again.
+// movesAtOnce limits concurrent reassignments. A node copies only a few replicas at a time anyway, and a queued
+// reassignment can't be replanned.
 const movesAtOnce = 16
 
 // balancing is the leader's state between two calls of Balance.
 type balancing struct {
 	live    []int32
 	since   time.Time              // since when these nodes can be reached
-	leaving []int32                // nodes that are to hold nothing
-	rested  time.Time              // when a plan had last nothing to do; zero: there is something
+	leaving []int32                // nodes to be drained
+	rested  time.Time              // when the plan was last empty; zero while there is work
 	stuck   string                 // as logged last
 	moved   map[placement.Goal]int // partitions since toldAt, when that was logged last
 	toldAt  time.Time
@@ -35,10 +35,10 @@ type balancing struct {
 // partition.
 const restInterval = 10 * time.Second
 
-// tellInterval is the least time between two lines in the log about partitions that move.
+// tellInterval is the minimum time between two log lines about reassignments.
 const tellInterval = time.Minute
 
-// Leads says whether this node decides about the cluster.
+// Leads reports whether this node is the active controller.
 func (c *Controller) Leads() bool { return c.status().Ready }
 
 // Balance starts the next moves that package placement plans, if this node leads, and says whether
@@ -60,7 +60,7 @@ func (c *Controller) Balance(ctx context.Context, use Usage) (more bool, err err
 	if !slices.Equal(leaving, b.leaving) {
 		b.leaving, b.rested = leaving, time.Time{}
 	}
-	// An operator ordering moves has a goal, such as removing a node that is still there.
+	// Balancing must not undo an operator's reassignments, which may prepare the removal of a node.
 	orderedAt := c.orderedAt.Load()
 	ordered := orderedAt != nil && now.Sub(*orderedAt) < c.cfg.ManualMovePause
 	onlyEmpty := !enabled || ordered || now.Sub(b.since) < c.cfg.Settling
@@ -106,9 +106,9 @@ func (r *round) pauseBalancing(d *decision) {
 	}
 }
 
-// leaving returns the nodes that are to hold nothing, ascending: those that are drained, and if
-// absent ones count, those that have been away for too long. If many are away, the fault is
-// probably elsewhere, and the others could not hold everything.
+// leaving returns the nodes to move all replicas off, in ascending order: the drained nodes and, if absent is
+// set, those unreachable for at least limit. The latter count only while a majority is live. Otherwise the
+// fault is probably elsewhere, and the remaining nodes could not hold everything.
 func (c *Controller) leaving(img *metadata.Image, live []int32, now time.Time, absent bool, limit time.Duration) (out []int32) {
 	for _, id := range slices.Sorted(maps.Keys(img.Nodes)) {
 		since, away := c.growth.away[id]
@@ -127,7 +127,7 @@ func (c *Controller) tellStuck(stuck []string) {
 		text = fmt.Sprintf("%d partitions, such as: %s", len(stuck), stuck[0])
 	}
 	if text != "" && text != c.balancing.stuck {
-		c.log.Warn("a node can't be emptied: add a node, or give topics fewer replicas", "stuck", text, "advice", placement.StuckAdvice)
+		c.log.Warn("can't drain a node: add a node, or lower the replication factor of topics", "stuck", text, "advice", placement.StuckAdvice)
 	}
 	c.balancing.stuck = text
 }
@@ -174,13 +174,13 @@ func (c *Controller) carryOut(ctx context.Context, img *metadata.Image, moves []
 		if r.Err != nil {
 			return fmt.Errorf("moving %s-%d to %v, because %s: %w", m.Topic, m.Index, m.Nodes, m.Why, r.Err)
 		}
-		c.log.Debug("a partition's replicas move", "topic", m.Topic, "partition", m.Index, "to", m.Nodes, "why", m.Why)
+		c.log.Debug("reassigning a partition", "topic", m.Topic, "partition", m.Index, "to", m.Nodes, "why", m.Why)
 		b.moved[m.Goal]++
 	}
 	if b.toldAt.IsZero() || now.Sub(b.toldAt) >= tellInterval {
 		for _, m := range moves {
 			if n := b.moved[m.Goal]; n > 0 {
-				c.log.Info("partitions move by themselves", "goal", string(m.Goal), "partitions", n, "why", m.Why)
+				c.log.Info("reassigning partitions automatically", "goal", string(m.Goal), "partitions", n, "why", m.Why)
 				delete(b.moved, m.Goal)
 				b.toldAt = now
 			}
@@ -194,7 +194,7 @@ func (c *Controller) configLayers(img *metadata.Image) config.Layers {
 	return config.Layers{Broker: img.BrokerConfigs[c.cfg.NodeID], Cluster: img.BrokerConfigs[-1], Static: c.cfg.StaticConfigs}
 }
 
-// Drains says whether a node with these configs is to lead and hold nothing.
+// Drains reports whether these broker configs mark a node as drained.
 func Drains(configs map[string]string) bool { return strings.EqualFold(configs[config.Drain], "true") }
 
 // BalanceState describes the cluster to package placement.
@@ -210,7 +210,8 @@ func BalanceState(img *metadata.Image, live []int32, use Usage) placement.State 
 	incoming, staying := map[int32]int64{}, map[int32]int64{}
 	for _, name := range slices.Sorted(img.Topics.Keys()) {
 		for _, p := range img.Topics.At(name).Partitions {
-			part := placement.Partition{Topic: name, Index: p.Index, Changing: p.Change != nil, Shrinks: metadata.IsInternal(name), Bytes: use.Bytes[p.Group], Rate: use.Rate[p.Group]}
+			part := placement.Partition{Topic: name, Index: p.Index, Changing: p.Change != nil,
+				Shrinks: metadata.IsInternal(name), Bytes: use.Bytes[p.Group], Rate: use.Rate[p.Group]}
 			_, part.Losing = p.Moves()
 			for _, r := range p.Target() {
 				part.Nodes = append(part.Nodes, r.Node)
@@ -254,8 +255,8 @@ func abandonedNodes(p *metadata.Partition) (nodes []int32) {
 	return nodes
 }
 
-// checkDrain refuses to empty a node if its replicas have nowhere to go. The same request drains
-// the nodes in others.
+// checkDrain refuses to drain a node if its replicas have nowhere to go. The same request drains the nodes in
+// others.
 func (r *round) checkDrain(node int32, others []int32) *Error {
 	live := []int32{}
 	for _, s := range r.placer().nodes {
@@ -273,7 +274,7 @@ func (r *round) checkDrain(node int32, others []int32) *Error {
 		state.Partitions[i].Changing = false // the drain goes on from the target of a change
 	}
 	if stuck := placement.Stuck(state); len(stuck) > 0 {
-		return refuse(ErrPolicy, "node %d can't be emptied: %s%s. %s", node, stuck[0], andMore(len(stuck)-1), placement.StuckAdvice)
+		return refuse(ErrPolicy, "node %d can't be drained: %s%s. %s", node, stuck[0], andMore(len(stuck)-1), placement.StuckAdvice)
 	}
 	return nil
 }

@@ -175,7 +175,8 @@ func TestPausedMeansNothingMoves(t *testing.T) {
 }
 
 func TestDrainedNodeGetsEmptyAndNothingNew(t *testing.T) {
-	b := newBalanced(t, 4, NewTopic{Name: "t", Partitions: 40, ReplicationFactor: 3}, NewTopic{Name: "__consumer_offsets", Partitions: 10, ReplicationFactor: 3})
+	b := newBalanced(t, 4, NewTopic{Name: "t", Partitions: 40, ReplicationFactor: 3},
+		NewTopic{Name: "__consumer_offsets", Partitions: 10, ReplicationFactor: 3})
 	if err := b.configure("4", set(config.Drain, "true")); err != nil {
 		t.Fatal(err)
 	}
@@ -194,7 +195,8 @@ func TestDrainedNodeGetsEmptyAndNothingNew(t *testing.T) {
 	if err := b.configure("", set(config.Drain, "true")); !errors.Is(err, ErrInvalidRequest) {
 		t.Errorf("draining all: %v", err)
 	}
-	if r := b.c.Reassign(testContext(t), []Reassignment{{Topic: "t", Partition: 0, Nodes: []int32{1, 2, 4}}}, false); !errors.Is(r[0].Err, ErrInvalidAssignment) {
+	if r := b.c.Reassign(testContext(t), []Reassignment{{Topic: "t", Partition: 0, Nodes: []int32{1, 2, 4}}},
+		false); !errors.Is(r[0].Err, ErrInvalidAssignment) {
 		t.Errorf("a replica for a drained node: %v", r[0].Err)
 	}
 	if err := b.configure("4", unset(config.Drain)); err != nil {

@@ -24,7 +24,8 @@ func TestOlderNodesGetOnlyNumbersThatTheyObey(t *testing.T) {
 			wantErr(t, "altering", r.Err, nil)
 		}
 		img := fc.nodes[0].machine.Image()
-		got := [3]string{img.Topics.At("created").Configs["max.message.bytes"], img.Topics.At("altered").Configs["max.message.bytes"], img.BrokerConfigs[-1]["message.max.bytes"]}
+		got := [3]string{img.Topics.At("created").Configs["max.message.bytes"],
+			img.Topics.At("altered").Configs["max.message.bytes"], img.BrokerConfigs[-1]["message.max.bytes"]}
 		if got != [3]string{want, want, want} {
 			t.Errorf("all nodes are upgraded: %v; the cluster stores %q", upgraded, got)
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// UseBucket notes that a bucket has the cluster's claim. It may be called on any node, after
-// RequireVersion.
+// UseBucket records that the cluster has claimed its object storage location. It may be called on any node,
+// after RequireVersion.
 //
 // With an encoded image it also takes over users, ACLs, quotas, and the configs of groups and of
 // all brokers, and marks the cluster as restored, unless it is marked so.
@@ -69,7 +69,7 @@ func markRestoring(b *metadata.Builder) {
 	}
 }
 
-// checkTiering refuses a change of a topic's configs from have to want that its tiers do not allow.
+// checkTiering rejects a topic config change from have to want that tiered storage does not allow.
 func checkTiering(r *round, topic string, have, want map[string]string) *Error {
 	if err := config.CheckTiering(have, want, r.configLayers()); err != nil {
 		return configError(ResourceTopic, err)

@@ -31,7 +31,7 @@ func (r *round) alterConfigs(d *decision, asked []*controllerpb.AskAlterConfigs_
 		}
 		if u.Group != "" && len(u.Set) > 0 && len(r.b.GroupConfigs(u.Group)) == 0 {
 			if groups >= most {
-				return nil, 0, refuse(ErrPolicy, "%d groups have configurations of their own, which is the most there may be: take back those of others first", most)
+				return nil, 0, refuse(ErrPolicy, "the limit of %d groups with their own configs is reached: delete the configs of other groups first", most)
 			}
 			groups++
 		}
@@ -58,7 +58,7 @@ func (r *round) alterConfigs(d *decision, asked []*controllerpb.AskAlterConfigs_
 	if len(op.Updates) == 0 {
 		return nil
 	}
-	r.places = nil // it says which nodes are drained
+	r.places = nil // the cached placer has the old drain flags
 	return &controllerpb.Command{Op: &controllerpb.Command_SetConfigs{SetConfigs: op}}
 }
 
@@ -96,7 +96,7 @@ func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Chang
 		layers.Broker = nil // A change of a list must not start from the leader's own value.
 	case ResourceGroup:
 		if ch.Resource == "" {
-			return nil, refuse(ErrInvalidRequest, "a group has a name, and this one's is empty")
+			return nil, refuse(ErrInvalidRequest, "the group name must not be empty")
 		}
 		u.Group, have = ch.Resource, r.b.GroupConfigs(ch.Resource)
 	default:
@@ -186,11 +186,11 @@ func (r *round) checkBrokerConfigs(node int32, ch *controllerpb.AskAlterConfigs_
 		switch {
 		case op.Name == config.Drain && op.Kind != int32(config.OpDelete):
 			if node == -1 {
-				return refuse(ErrInvalidRequest, "%s is for a single node: if all were empty, the records would be nowhere", op.Name)
+				return refuse(ErrInvalidRequest, "%s can only be set for a single node, because a drain needs other nodes to move replicas to", op.Name)
 			}
 		case !ok || !d.ForAll || op.Kind == int32(config.OpDelete):
 		case node != -1:
-			return refuse(ErrInvalidRequest, "%s counts for the whole cluster: set it for all brokers, and not for broker %d", op.Name, node)
+			return refuse(ErrInvalidRequest, "%s applies to the whole cluster: set it for all brokers, and not for broker %d", op.Name, node)
 		case op.Name == config.AuthorizerMode:
 			if err := r.olderNode(); err != nil {
 				return err

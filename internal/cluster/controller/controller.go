@@ -1,6 +1,5 @@
-// Package controller decides which topics, partitions, nodes and configurations the cluster has. It
-// decides on the leader of the metadata group, and applies the decisions to the cluster image on
-// every node.
+// Package controller manages the cluster's topics, partitions, nodes and configs. The leader of the metadata
+// Raft group validates each request and turns it into commands, which every node applies to its metadata image.
 //
 // A request takes these steps:
 //
@@ -88,13 +87,13 @@ type Config struct {
 	// Live returns the nodes that can be reached now, this one included. New replicas go to them
 	// first, and preferred leaders to them only. Nil assumes that all nodes can be reached.
 	Live func() []int32
-	// Sick, which may be nil, says whether a node should get new replicas only if no other can.
+	// Degraded reports whether a node should get new replicas only as a last resort. It may be nil.
 	Sick func(node int32) bool
 	// Current returns which of these nodes are not known to run this release or a later one.
 	// Commands that the release before can't read wait until there are none. Nil means that all do.
 	Current func(nodes []int32) (others []int32)
-	// TakesZero returns whether every node is known to take a node with id 0, which the release
-	// before can't connect to. Nil means that all do.
+	// TakesZero reports whether all nodes are known to support node id 0, which older releases can't connect to.
+	// Nil means that all do.
 	TakesZero func() bool
 	// WideBounds returns whether every node is known to follow config.Def.InForce. Nil means that
 	// all do.
@@ -111,7 +110,7 @@ type Config struct {
 	// a node's directory. It returns those that have not, ascending. It fails if the directory is
 	// connected, with ErrNodeIdentity if it answers. With nil no directory is ever replaced.
 	ConfirmWithout func(ctx context.Context, n *metadata.Node, replicas map[uint64]uint64) (needed []uint64, err error)
-	// Room returns how many replicas of partitions a node has memory for. All nodes are taken to be
+	// ReplicaCapacity returns how many replicas of partitions a node has memory for. All nodes are assumed to be
 	// like this one. Nil sets no bound.
 	Room func() int
 	// MostReplicas is how many partition replicas a node can open. Requests that would move more
@@ -124,8 +123,7 @@ type Config struct {
 	Clock         clock.Clock
 	Logger        *slog.Logger
 	Limits        Limits
-	// Settling is for how long the nodes that can be reached must be the same before partitions
-	// move for balance. Default 10 s.
+	// Settling is how long the set of live nodes must be stable before partitions are rebalanced. Default 10 s.
 	Settling time.Duration
 	// ManualMovePause is how long automatic balancing pauses after an operator starts a
 	// reassignment. Default 10 min.
@@ -134,8 +132,8 @@ type Config struct {
 	Timeout time.Duration
 }
 
-// Controller decides on the leader and asks the leader elsewhere. Its methods are safe for
-// concurrent use.
+// Controller processes metadata requests on the leader, and forwards them to it on other nodes. Its methods are
+// safe for concurrent use.
 type Controller struct {
 	// Directories has the nodes that wait with a new data directory.
 	Directories Directories
@@ -148,7 +146,7 @@ type Controller struct {
 
 	mu      sync.Mutex
 	queue   []*request
-	pending *pending // nil: the log owes no answer
+	pending *pending // nil if no read or proposal is in flight
 	closed  bool
 
 	answers lastAnswers // Step alone uses them
@@ -192,7 +190,8 @@ func New(cfg Config) (*Controller, error) {
 	defaults.Set(&cfg.Settling, 10*time.Second)
 	defaults.Set(&cfg.ManualMovePause, 10*time.Minute)
 	defaults.Set(&cfg.Timeout, 30*time.Second)
-	c := &Controller{cfg: cfg, machine: cfg.Machine, log: cfg.Logger, wake: make(chan struct{}, 1), stop: make(chan struct{}), stopped: clock.Group{Clock: cfg.Clock}}
+	c := &Controller{cfg: cfg, machine: cfg.Machine, log: cfg.Logger, wake: make(chan struct{}, 1), stop: make(chan struct{}),
+		stopped: clock.Group{Clock: cfg.Clock}}
 	c.Directories = Directories{c: c, claims: map[int32]claim{}}
 	c.hint.Store(-1)
 	c.machine.watches.onLeadership(c.signal)

@@ -155,7 +155,8 @@ func TestUnknownOutcomeIsResolved(t *testing.T) {
 				wantErr(t, "a", ps[0].Err, nil)
 				wantErr(t, "b", ps[1].Err, ErrInvalidPartitions)
 				set()
-				ch := []ConfigChange{{Resource: Resource{ResourceTopic, "a"}, Ops: []config.Op{{Kind: config.OpAppend, Name: "cleanup.policy", Value: ptr("compact")}}}}
+				ch := []ConfigChange{{Resource: Resource{ResourceTopic, "a"},
+					Ops: []config.Op{{Kind: config.OpAppend, Name: "cleanup.policy", Value: ptr("compact")}}}}
 				wantErr(t, "alter", c.AlterConfigs(testContext(t), ch, false)[0].Err, nil)
 				set()
 				ds := c.DeleteTopics(testContext(t), []TopicKey{{Name: "a"}, {Name: "never"}})
@@ -382,7 +383,8 @@ func TestGroupConfigs(t *testing.T) {
 		want    []error
 		have    groups
 	}{
-		{[]ConfigChange{change("a", "50001"), change("b", "50001"), change("c", "50001")}, []error{nil, nil, ErrPolicy}, groups{"a": {name: "50001"}, "b": {name: "50001"}}},
+		{[]ConfigChange{change("a", "50001"), change("b", "50001"), change("c", "50001")}, []error{nil, nil, ErrPolicy},
+			groups{"a": {name: "50001"}, "b": {name: "50001"}}},
 		{[]ConfigChange{change("a", "50002"), change("", "50001")}, []error{nil, ErrInvalidRequest}, groups{"a": {name: "50002"}, "b": {name: "50001"}}},
 		{[]ConfigChange{change("c", "50001")}, []error{ErrPolicy}, groups{"a": {name: "50002"}, "b": {name: "50001"}}},
 		{[]ConfigChange{change("b", "1")}, []error{ErrInvalidConfig}, groups{"a": {name: "50002"}, "b": {name: "50001"}}},

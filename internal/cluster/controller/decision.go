@@ -86,7 +86,7 @@ func newDecision(a *controllerpb.Ask, maxItems int) (*decision, error) {
 		return nil, refuse(ErrInvalidRequest, "the leader (an older version of Chronik?) does not know this kind of request")
 	}
 	if d.n > maxItems {
-		return nil, refuse(ErrPolicy, "%d items in one request, at most %d are taken", d.n, maxItems)
+		return nil, refuse(ErrPolicy, "%d items in one request, at most %d are allowed", d.n, maxItems)
 	}
 	d.ans.Items = make([]*controllerpb.Item, d.n)
 	return d, nil
@@ -165,9 +165,9 @@ func newRound(c *Controller, img *metadata.Image) *round {
 // full reports whether the batch is as large as it should get.
 func (r *round) full() bool { return r.bytes >= r.c.cfg.Limits.CommandBytes }
 
-// noRoom refuses an addition to an image that has reached Limits.ImageBytes. A larger image could
-// not be sent, so no node could join or catch up. The batch counts as if it only added, because the
-// rest of a message is needed for partitions: they are larger in the image than in their commands.
+// checkImageSize refuses an addition to an image that has reached Limits.ImageBytes. A larger image could not
+// be sent, so no node could join or catch up. The batch counts as if it only added, because the rest of a
+// message is needed for partitions: they are larger in the image than in their commands.
 func (r *round) noRoom() *Error {
 	most := r.c.cfg.Limits.ImageBytes
 	if !r.c.machine.exceeds(most - r.bytes) {
@@ -189,7 +189,7 @@ const maxCommandBytes = transport.MaxBodyBytes - 1<<20
 // checkItemSize refuses an item that sets too many bytes of configs.
 func checkItemSize(item proto.Message) *Error {
 	if size := proto.Size(item); size > maxItemBytes {
-		return refuse(ErrPolicy, "the name and the configs have %d bytes, at most %d are taken", size, maxItemBytes)
+		return refuse(ErrPolicy, "the name and the configs have %d bytes, at most %d are allowed", size, maxItemBytes)
 	}
 	return nil
 }
@@ -254,7 +254,7 @@ func (r *round) take(d *decision) {
 		return
 	}
 	if len(data) > maxCommandBytes {
-		d.refuseDecided(mark, refuse(ErrPolicy, "the change has %d bytes, at most %d are taken: make it in parts", len(data), maxCommandBytes))
+		d.refuseDecided(mark, refuse(ErrPolicy, "the change has %d bytes, at most %d are allowed: make it in parts", len(data), maxCommandBytes))
 		return
 	}
 	refusal, damage := applyCommand(r.b, cmd)
@@ -354,8 +354,9 @@ func (r *round) registerNode(d *decision, pn *controllerpb.Node) *controllerpb.C
 		n.MetadataReplica, n.Voter = old.MetadataReplica, old.Voter
 	default:
 		if n.ID == 0 && r.c.cfg.TakesZero != nil && !r.c.cfg.TakesZero() {
-			item.Error = refuse(ErrOlderNode, "a node with id 0 can't join while others are down, or run a release that can't connect to it: start and upgrade them first, "+
-				"or give it another id").proto()
+			item.Error = refuse(ErrOlderNode,
+				"a node with id 0 can't join while others are down, or run a release that can't connect to it: start and "+
+					"upgrade them first, or give it another id").proto()
 			return nil
 		}
 		n.MetadataReplica, n.Voter = r.b.NextReplica(), false
@@ -379,7 +380,7 @@ func (r *round) registerNode(d *decision, pn *controllerpb.Node) *controllerpb.C
 	}
 	cmd := &controllerpb.Command{Op: &controllerpb.Command_RegisterNode{RegisterNode: &controllerpb.RegisterNode{Node: d.ans.Node}}}
 	r.bytes += proto.Size(cmd)
-	r.places = nil // it has the nodes
+	r.places = nil // the cached placer has the old node list
 	return cmd
 }
 
@@ -398,8 +399,8 @@ func (r *round) checkEndpoints(n *metadata.Node) *Error {
 		}
 	})
 	if older := r.c.cfg.Current(others); !known && len(older) > 0 {
-		return refuse(ErrInvalidRequest, "node %d has listeners that the release before does not know, and node %d may run that: upgrade and start it, "+
-			"or give node %d one listener of the form host:port until then", n.ID, older[0], n.ID)
+		return refuse(ErrInvalidRequest, "node %d has listeners that older releases do not support, and node %d may run "+
+			"such a release: upgrade and start it, or give node %d one listener of the form host:port until then", n.ID, older[0], n.ID)
 	}
 	return nil
 }
@@ -411,17 +412,18 @@ func checkNode(n *metadata.Node) *Error {
 	seen := map[string]bool{}
 	for _, e := range n.Endpoints {
 		if e.Listener == "" || len(e.Listener) > 100 || seen[e.Listener] || e.Host == "" || len(e.Host) > 253 || e.Port < 1 || e.Port > 65535 {
-			return refuse(ErrInvalidRequest, "node %d: clients can't connect to listener %q at %s, or its name is there twice", n.ID, e.Listener, net.JoinHostPort(e.Host, fmt.Sprint(e.Port)))
+			return refuse(ErrInvalidRequest, "node %d: clients can't connect to listener %q at %s, or its name is there twice",
+				n.ID, e.Listener, net.JoinHostPort(e.Host, fmt.Sprint(e.Port)))
 		}
 		seen[e.Listener] = true
 	}
 	switch {
 	case len(n.Endpoints) > MaxEndpoints:
-		return refuse(ErrInvalidRequest, "node %d has %d listeners, at most %d are taken", n.ID, len(n.Endpoints), MaxEndpoints)
+		return refuse(ErrInvalidRequest, "node %d has %d listeners, at most %d are allowed", n.ID, len(n.Endpoints), MaxEndpoints)
 	case n.KafkaHost == "" || len(n.KafkaHost) > 253:
-		return refuse(ErrInvalidRequest, "node %d: %q is no host for clients to connect to", n.ID, n.KafkaHost)
+		return refuse(ErrInvalidRequest, "node %d: %q is not a valid advertised host", n.ID, n.KafkaHost)
 	case n.KafkaPort < 1 || n.KafkaPort > 65535:
-		return refuse(ErrInvalidRequest, "node %d: %d is no port for clients to connect to", n.ID, n.KafkaPort)
+		return refuse(ErrInvalidRequest, "node %d: %d is not a valid advertised port", n.ID, n.KafkaPort)
 	case len(n.RaftAddr) > 300 || len(n.Rack) > 255:
 		return refuse(ErrInvalidRequest, "node %d: address or rack too long", n.ID)
 	}

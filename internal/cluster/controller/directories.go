@@ -49,7 +49,7 @@ type claim struct {
 	at   time.Time
 }
 
-// clearance is the leader's finding that a node's old directory may be retired.
+// clearance is the leader's approval to retire a node's old data directory.
 type clearance struct {
 	node *metadata.Node  // with the new directory
 	img  *metadata.Image // whose Raft groups were asked

@@ -14,7 +14,7 @@ import (
 // configs are the group's own after the change.
 func directorAfter(before metadata.Director, ch *controllerpb.AskAlterConfigs_Change, configs map[string]string) metadata.Director {
 	topic := strings.TrimSpace(configs[config.DeadLetterTopic])
-	asking := auth.Principal(ch.DirectorPrincipal) // It is empty unless the change directs the letters.
+	asking := auth.Principal(ch.DirectorPrincipal) // It is empty unless the change configures dead-lettering.
 
 	var after metadata.Director
 	switch {

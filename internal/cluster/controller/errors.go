@@ -40,8 +40,8 @@ var (
 	ErrNodeIdentity = errors.New("node id belongs to another data directory")
 	// ErrNoReassignment: NO_REASSIGNMENT_IN_PROGRESS (85).
 	ErrNoReassignment = errors.New("no reassignment in progress")
-	// ErrNoQuorum: too few replicas are sound and reachable to replace another one.
-	ErrNoQuorum = errors.New("no sound majority of replicas")
+	// ErrNoQuorum: too few replicas are healthy and reachable to replace another one.
+	ErrNoQuorum = errors.New("no healthy majority of replicas")
 	// ErrNodeInUse: the node is running, or holds partitions that must move first.
 	ErrNodeInUse = errors.New("node in use")
 	// ErrUnknownUser: a credential that does not exist: RESOURCE_NOT_FOUND (91).
@@ -53,7 +53,7 @@ var (
 	ErrNoLeader = errors.New("no leader of the metadata group answered in time, and nothing was done")
 	// ErrClosed: this node is stopping, and nothing was done.
 	ErrClosed = errors.New("controller closed")
-	// ErrCorrupt: damaged or unreadable bytes. See CorruptError.
+	// ErrCorrupt: corrupt or unreadable bytes. See CorruptError.
 	ErrCorrupt = errors.New("corrupt metadata")
 
 	// errStale: a batch was decided for another state than the one that it is applied to.

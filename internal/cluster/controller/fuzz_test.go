@@ -32,7 +32,8 @@ func FuzzCall(f *testing.F) {
 		{Id: id[:], What: &controllerpb.Ask_ChangeUsers{ChangeUsers: &controllerpb.AskChangeUsers{First: true, Changes: []*controllerpb.AskChangeUsers_Change{
 			{Credential: credentialProto("a", auth.SCRAM256, credential("x"))}}}}},
 		{Id: id[:], What: &controllerpb.Ask_CreateAcls{CreateAcls: &controllerpb.AskCreateACLs{Acls: []*controllerpb.ACL{aclProto(readACL("t"))}}}},
-		{Id: id[:], What: &controllerpb.Ask_DeleteAcls{DeleteAcls: &controllerpb.AskDeleteACLs{Filters: []*controllerpb.AskDeleteACLs_Filter{{ResourceType: 1, Pattern: 2, Operation: 1, Permission: 1}}}}},
+		{Id: id[:], What: &controllerpb.Ask_DeleteAcls{DeleteAcls: &controllerpb.AskDeleteACLs{
+			Filters: []*controllerpb.AskDeleteACLs_Filter{{ResourceType: 1, Pattern: 2, Operation: 1, Permission: 1}}}}},
 		{Id: id[:], What: &controllerpb.Ask_RegisterNode{RegisterNode: nodeProto(testImage(5).Nodes[5])}},
 	} {
 		b, err := seal(magicCall, a)

@@ -14,9 +14,9 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
 
-// A cluster that one node has founded must not depend on that node for ever. So once others have
-// joined, the leader gives them votes on the metadata, and replicas of the topics that consumer
-// groups and transactions need. A voter that stays away gives its vote to a node without one.
+// A cluster that was bootstrapped from one node must not depend on that node forever. As others join, the
+// leader makes them metadata voters and gives them replicas of the internal topics. A voter that stays
+// unreachable is replaced by a non-voter.
 
 // voterAbsence is how long a voter may be away until another node gets its vote.
 const voterAbsence = 5 * time.Minute
@@ -38,10 +38,10 @@ type growth struct {
 	away map[int32]time.Time // since when nodes can't be reached
 }
 
-// Grow takes the next step if the cluster's own data should be on other nodes, and this node leads.
-// It is to be called every few seconds, by one goroutine. factors says how many replicas the
-// partitions of internal topics should have; there is at most one on each node. Grow also gives
-// these topics a cleanup.policy if they have none, and recovered partitions their replicas.
+// Grow takes the next step in spreading metadata voters and internal topics over the nodes, if this node leads.
+// It is to be called every few seconds, by one goroutine. factors says how many replicas the partitions of
+// internal topics should have; there is at most one on each node. Grow also gives these topics a cleanup.policy
+// if they have none, and recovered partitions their replicas.
 func (c *Controller) Grow(ctx context.Context, factors map[string]int) error {
 	if !c.status().Ready || c.cfg.Live == nil {
 		c.growth.away = nil // another leader may have seen these nodes since
@@ -49,8 +49,10 @@ func (c *Controller) Grow(ctx context.Context, factors map[string]int) error {
 	}
 	restorePolicies(ctx, c, slices.Sorted(maps.Keys(factors)))
 	img := c.machine.Image()
-	live := slices.DeleteFunc(slices.Clone(c.cfg.Live()), func(id int32) bool { return Drains(img.BrokerConfigs[id]) }) // a node that is drained gets nothing new
-	var refused error                                                                                                   // a refused change of the voters does not hold up the topics
+	// A node that is drained gets nothing new.
+	live := slices.DeleteFunc(slices.Clone(c.cfg.Live()), func(id int32) bool { return Drains(img.BrokerConfigs[id]) })
+	// A refused change of the voters does not hold up the topics.
+	var refused error
 	if nodes := c.growth.voters(img, live, c.cfg.Clock.Now()); nodes != nil {
 		ans, err := c.decideOwn(ctx, img, &controllerpb.Ask{What: &controllerpb.Ask_SetVoters{SetVoters: &controllerpb.SetVoters{Nodes: nodes}}})
 		if err != nil {
@@ -150,7 +152,7 @@ func (g *growth) voters(img *metadata.Image, live []int32, now time.Time) []int3
 	return out
 }
 
-// inNewRack returns the index of the node in whose rack the fewest of those are that were chosen.
+// inNewRack returns the index of the node in from whose rack has the fewest chosen nodes.
 func inNewRack(chosen, from []*metadata.Node) (best int) {
 	in := func(rack string) (n int) {
 		for _, c := range chosen {

@@ -63,7 +63,8 @@ func TestGrowStepByStep(t *testing.T) {
 	mustCreate(t, c, NewTopic{Name: "__consumer_offsets", Partitions: 4, ReplicationFactor: 1}, NewTopic{Name: "mine", Partitions: 1, ReplicationFactor: 1})
 	grow()
 	for id := int32(2); id <= 3; id++ {
-		if _, err := c.Register(testContext(t), metadata.Node{ID: id, Dir: [16]byte{15: byte(id)}, KafkaHost: "h", KafkaPort: 9092, RaftAddr: fmt.Sprint("h:", id)}); err != nil {
+		if _, err := c.Register(testContext(t), metadata.Node{ID: id, Dir: [16]byte{15: byte(id)}, KafkaHost: "h",
+			KafkaPort: 9092, RaftAddr: fmt.Sprint("h:", id)}); err != nil {
 			t.Fatal(err)
 		}
 		nodes = append(nodes, id)

@@ -16,7 +16,7 @@ import (
 //     that still waits learns the term from the refusal, and tries again.
 //   - Two attempts of a request are never decided in the same round (Controller.fill).
 
-// harmsLate reports whether a late attempt of the request could turn a later change back.
+// harmsLate reports whether a late attempt of the request could undo a later change.
 func (d *decision) harmsLate() bool { return !d.repeatable() || d.ask.GetRegisterNode() != nil }
 
 // outdated reports whether an attempt must be refused by the leader of a term.

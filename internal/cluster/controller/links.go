@@ -53,7 +53,7 @@ func changeLink(r *round, d *decision, text []byte) *controllerpb.Command {
 	return &controllerpb.Command{Op: &controllerpb.Command_ChangeLink{ChangeLink: text}}
 }
 
-// fits refuses a new link or new ACLs for which the metadata have no room.
+// fits refuses a new link or new ACLs that would exceed the metadata limits.
 func (c *LinkChange) fits(r *round) *Error {
 	add, remove := c.acls(r.b)
 	if most := r.c.cfg.Limits.ACLs; len(add) > 0 && r.b.ACLs().Len()+len(add)-len(remove) > most {

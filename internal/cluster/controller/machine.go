@@ -111,7 +111,8 @@ func NewStateMachine(cfg MachineConfig, index, term uint64, state []byte) (*Stat
 			return nil, err
 		}
 		if img.Index > index {
-			return nil, &CorruptError{What: "image", Index: index, Reason: fmt.Sprintf("the checkpoint's image is of index %d, later than the checkpoint", img.Index)}
+			return nil, &CorruptError{What: "image", Index: index,
+				Reason: fmt.Sprintf("the checkpoint's image is of index %d, later than the checkpoint", img.Index)}
 		}
 	}
 	s.size.Store(int64(len(state)))

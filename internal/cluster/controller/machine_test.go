@@ -75,7 +75,10 @@ func randomLog(t testing.TB, seed uint64, n int) []raftpb.Entry {
 		case 3:
 			c.CreatePartitions(testContext(t), []NewPartitions{{Name: name, Count: int32(rng.IntN(9))}}, false)
 		case 4:
-			c.AlterConfigs(testContext(t), []ConfigChange{{Resource: Resource{ResourceTopic, name}, Ops: []config.Op{set([]string{"retention.ms", "retention.bytes", "delete.retention.ms"}[rng.IntN(3)], fmt.Sprint(rng.IntN(9)))}}}, false)
+			c.AlterConfigs(testContext(t),
+				[]ConfigChange{{Resource: Resource{ResourceTopic, name},
+					Ops: []config.Op{set([]string{"retention.ms", "retention.bytes", "delete.retention.ms"}[rng.IntN(3)],
+						fmt.Sprint(rng.IntN(9)))}}}, false)
 		case 5:
 			if _, err := c.AllocateProducerIDs(testContext(t), 1+rng.Int64N(5)); err != nil {
 				t.Fatal(err)
@@ -247,7 +250,8 @@ func TestWatchEndsAndStartsCurrent(t *testing.T) {
 
 func TestSnapshotRoundTrip(t *testing.T) {
 	fc := newFakeCluster(t, testImage(3), 1)
-	mustCreate(t, fc.ctl(1), NewTopic{Name: "a", Partitions: 4, ReplicationFactor: 3, Configs: map[string]string{"retention.ms": "5"}}, topic("__consumer_offsets"))
+	mustCreate(t, fc.ctl(1), NewTopic{Name: "a", Partitions: 4, ReplicationFactor: 3,
+		Configs: map[string]string{"retention.ms": "5"}}, topic("__consumer_offsets"))
 	if _, err := fc.ctl(1).AllocateProducerIDs(testContext(t), 7); err != nil {
 		t.Fatal(err)
 	}

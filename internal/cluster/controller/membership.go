@@ -33,10 +33,12 @@ func (c *Controller) Reassign(ctx context.Context, all []Reassignment, keepFacto
 }
 
 // reassign is Reassign. It makes the request with ask.
-func reassign(ctx context.Context, all []Reassignment, keepFactor bool, ask func(context.Context, *controllerpb.Ask, int) (*controllerpb.Answer, error)) []ReassignResult {
+func reassign(ctx context.Context, all []Reassignment, keepFactor bool,
+	ask func(context.Context, *controllerpb.Ask, int) (*controllerpb.Answer, error)) []ReassignResult {
 	moves := &controllerpb.AskReassign{KeepReplicationFactor: keepFactor}
 	for _, r := range all {
-		moves.Partitions = append(moves.Partitions, &controllerpb.AskReassign_Partition{Topic: r.Topic, Partition: r.Partition, Nodes: r.Nodes, Cancel: r.Cancel})
+		moves.Partitions = append(moves.Partitions, &controllerpb.AskReassign_Partition{Topic: r.Topic, Partition: r.Partition,
+			Nodes: r.Nodes, Cancel: r.Cancel})
 	}
 	ans, err := ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_Reassign{Reassign: moves}}, len(all))
 	out := make([]ReassignResult, len(all))
@@ -49,14 +51,15 @@ func reassign(ctx context.Context, all []Reassignment, keepFactor bool, ask func
 	return out
 }
 
-// ReplaceReplica replaces a replica whose log is damaged or gone by a new one on the same node,
-// which starts empty and catches up from the others. It returns once this is decided; the node
-// drops the old replica as soon as it has the image. If the other replicas have no sound majority,
-// nothing is done, and the error matches ErrNoQuorum. Replacing a replica again is not an error. It
-// may be called on any node. confirmed says that a quorum has confirmed an undamaged leader of the
-// Raft group since the replica was fenced; leaders of earlier releases can't be asked for that.
+// ReplaceReplica replaces a replica whose log is corrupt or gone by a new one on the same node, which starts
+// empty and catches up from the others. It returns once this is decided; the node drops the old replica as soon
+// as it has the image. If the other replicas have no healthy majority, nothing is done, and the error matches
+// ErrNoQuorum. Replacing a replica again is not an error. It may be called on any node. confirmed says that a
+// quorum has confirmed an intact leader of the Raft group since the replica was fenced; leaders of earlier
+// releases can't be asked for that.
 func (c *Controller) ReplaceReplica(ctx context.Context, group, replica uint64, confirmed bool) error {
-	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_Replace{Replace: &controllerpb.AskReplace{Group: group, Replica: replica, Confirmed: confirmed}}})
+	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_Replace{Replace: &controllerpb.AskReplace{Group: group,
+		Replica: replica, Confirmed: confirmed}}})
 }
 
 // EndChange reports that the change of a partition's replicas is complete: its Raft group has

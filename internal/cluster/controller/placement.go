@@ -22,14 +22,14 @@ type placer struct {
 	live  int
 }
 
-// spot is a node to place replicas on.
+// spot is a candidate node for replica placement.
 type spot struct {
 	id   int32
 	rack string
 	live bool // it can be reached
-	// drains says that the node is to hold nothing, and gets a replica only if there is no other.
+	// drains says that the node is being drained, and gets a replica only if there is no other.
 	drains bool
-	// avoided says the same of a node that is sick, or that some clients can't use (metadata.Avoided).
+	// avoided says the same of a node that is degraded, or that some clients can't use (metadata.Avoided).
 	avoided bool
 	// The node's replicas and leaderships in all, and of the topic that is being placed.
 	replicas, leaders           int
@@ -96,12 +96,11 @@ func (p *placer) liveOf(nodes []int32) (n int) {
 	return n
 }
 
-// nearlyFull is the part of a node's room, in percent, from which on the log warns.
+// nearlyFull is the percentage of a node's replica capacity above which a warning is logged.
 const nearlyFull = 80
 
-// checkRoom refuses new partitions of a topic, which the placer has counted already, if a node
-// lacks the memory for their replicas. The topics that consumer groups and transactions need are
-// always created.
+// checkCapacity refuses new partitions of a topic, which the placer has counted already, if a node lacks the
+// memory for their replicas. The topics that consumer groups and transactions need are always created.
 func (r *round) checkRoom(topic string, ps []*controllerpb.Placement) *Error {
 	if r.c.cfg.Room == nil || metadata.IsInternal(topic) {
 		return nil
@@ -115,8 +114,9 @@ func (r *round) checkRoom(topic string, ps []*controllerpb.Placement) *Error {
 	for _, s := range r.placer().nodes {
 		n := added[s.id]
 		if n > 0 && s.replicas > most {
-			err := refuse(ErrPolicy, "topic %q: node %d has %d replicas of partitions and memory for %d, and would get %d more: add nodes, give them more memory "+
-				"(--memory-limit), or delete topics", topic, s.id, s.replicas-n, most, n)
+			err := refuse(ErrPolicy,
+				"topic %q: node %d has %d replicas of partitions and memory for %d, and would get %d more: add nodes, give "+
+					"them more memory (--memory-limit), or delete topics", topic, s.id, s.replicas-n, most, n)
 			r.placer().count(ps, -1) // these replicas are refused; replicas of earlier topics in the request still count
 			return err
 		}

@@ -58,7 +58,7 @@ func (r *round) changeQuotas(d *decision, entities []*controllerpb.ChangeQuotas,
 			}
 			if len(added) > 0 && have.Len()+len(added) > r.c.cfg.Limits.Quotas {
 				delete(added, ch.Entity)
-				return nil, 0, refuse(ErrPolicy, "%d users, client ids and addresses have quotas, which is the most that a cluster takes: use defaults", have.Len())
+				return nil, 0, refuse(ErrPolicy, "the limit of %d users, client ids and addresses with quotas is reached: use default quotas", have.Len())
 			}
 			op.Quotas = append(op.Quotas, entities[i].Quotas[k])
 			size += proto.Size(entities[i].Quotas[k]) + 4

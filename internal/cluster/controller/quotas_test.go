@@ -25,7 +25,8 @@ func TestQuotasAreOnEveryNode(t *testing.T) {
 		wantErr(t, "a quota", r.Err, []error{nil, nil, ErrPolicy, ErrInvalidRequest}[i])
 	}
 	img, err := DecodeImage(fc.encodedAll(t))
-	if err != nil || img.Quotas.Len() != 2 || img.Quotas.For(quota.ProduceRate, "a", "x").Rate != 2000 || img.Quotas.For(quota.RequestTime, "b", "x").Rate != 12.5 {
+	if err != nil || img.Quotas.Len() != 2 || img.Quotas.For(quota.ProduceRate, "a", "x").Rate != 2000 ||
+		img.Quotas.For(quota.RequestTime, "b", "x").Rate != 12.5 {
 		t.Fatalf("%+v, %v", img.Quotas, err)
 	}
 	all.Value = 0

@@ -28,7 +28,7 @@ func keepRegistry(t *metadata.Topic, want map[string]string, replace bool) *Erro
 	return nil
 }
 
-// checkGuard refuses the configs with which a topic demands a schema while a node would ignore them.
+// checkGuard rejects schema validation configs while an older node would ignore them.
 func checkGuard(r *round, want map[string]string) *Error {
 	if !config.HasGuardConfigs(want) {
 		return nil

@@ -14,8 +14,8 @@ import (
 // (metadata.Change). The leader of the partition's Raft group changes the members of the group,
 // step by step, and then ends the change with EndChange.
 
-// maxAdded bounds the new replicas of a change that gets further targets. It also bounds those that
-// one node gets in a change, in place of lost ones.
+// maxAdded limits the new replicas that a reassignment accumulates when it is retargeted. It also limits how
+// often one node's lost replica is replaced within a reassignment.
 const maxAdded = 32
 
 // outgrows reports whether more new replicas are too many for the change under way. A change can
@@ -85,7 +85,9 @@ func (r *round) reassign(d *decision, w *controllerpb.AskReassign, mark metadata
 		// The leader gives a change another target only to take it off a leaving node. The change
 		// may never end otherwise.
 		if d.planned == nil && outgrows(p, more) {
-			return item, 0, refuse(ErrPolicy, "%s-%d has %d replicas while its replicas change: let the change under way end first", a.Topic, a.Partition, len(p.All()))
+			return item, 0, refuse(ErrPolicy,
+				"%s-%d already has %d replicas in its current reassignment: wait for that to complete first", a.Topic,
+				a.Partition, len(p.All()))
 		}
 		if err := r.checkMove(a, p, target); err != nil {
 			return item, 0, err
@@ -108,7 +110,9 @@ func (r *round) checkMove(a *controllerpb.AskReassign_Partition, p *metadata.Par
 	places, most := r.placer(), r.c.cfg.MostReplicas
 	for _, slot := range target {
 		if s := places.spot(slot.Node); slot.Replica == 0 && most > 0 && s != nil && s.replicas >= most {
-			return refuse(ErrPolicy, "%s-%d: node %d has %d replicas of partitions, and no memory for more: give it more (--memory-limit), or choose another node",
+			return refuse(ErrPolicy,
+				"%s-%d: node %d has %d replicas of partitions, and no memory for more: give it more (--memory-limit), or "+
+					"choose another node",
 				a.Topic, a.Partition, s.id, s.replicas)
 		}
 	}
@@ -131,7 +135,7 @@ func (r *round) slotsOn(a *controllerpb.AskReassign_Partition, p *metadata.Parti
 		return bad("no brokers are named")
 	}
 	if keepFactor && len(a.Nodes) != len(p.Target()) {
-		return nil, refuse(ErrInvalidReplicationFactor, "%s-%d has %d replicas, and the request, which does not allow to change that, names %d",
+		return nil, refuse(ErrInvalidReplicationFactor, "%s-%d has %d replicas and the request names %d, but does not allow a replication factor change",
 			a.Topic, a.Partition, len(p.Target()), len(a.Nodes))
 	}
 	places := r.placer()
@@ -182,9 +186,9 @@ func sameSlots(p *metadata.Partition, target []*controllerpb.ChangeReplicas_Slot
 	return slices.EqualFunc(p.Target(), target, func(r metadata.Replica, s *controllerpb.ChangeReplicas_Slot) bool { return r.ID == s.Replica })
 }
 
-// replace decides that a new replica takes the place of a damaged one on the same node. It does
-// nothing if the other replicas have no sound majority: the damaged replica may then have votes and
-// records that no other replica has.
+// replace decides that a new replica takes the place of a corrupt one on the same node. It does nothing if the
+// other replicas have no healthy majority: the corrupt replica may then have votes and records that no other
+// replica has.
 func (r *round) replace(d *decision, a *controllerpb.AskReplace) *controllerpb.Command {
 	d.next = 1
 	item := &controllerpb.Item{}
@@ -198,7 +202,9 @@ func (r *round) replace(d *decision, a *controllerpb.AskReplace) *controllerpb.C
 		return nil // replaced already
 	}
 	if added(p, func(x metadata.Replica) bool { return x.Node == gone.Node }) >= maxAdded {
-		item.Error = refuse(ErrPolicy, "%s-%d has lost too many replicas while others were being replaced: check the disk of node %d", topic.Name, p.Index, gone.Node).proto()
+		item.Error = refuse(ErrPolicy,
+			"%s-%d has lost too many replicas while others were being replaced: check the disk of node %d", topic.Name, p.Index,
+			gone.Node).proto()
 		return nil
 	}
 	if err := r.mayBeNeeded(topic, p, gone, a.Confirmed); err != nil {
@@ -212,8 +218,8 @@ func (r *round) replace(d *decision, a *controllerpb.AskReplace) *controllerpb.C
 	return cmd
 }
 
-// replacement returns the change that calls a replica lost. If the target has it, a new one on the
-// same node takes its place.
+// replacement returns the change that marks a replica as lost. If the target has it, a new one on the same node
+// takes its place.
 func replacement(p *metadata.Partition, lost uint64) *controllerpb.ChangeReplicas_Partition {
 	m := &controllerpb.ChangeReplicas_Partition{Group: p.Group, Lost: []uint64{lost}}
 	for _, have := range p.Target() {
@@ -226,26 +232,27 @@ func replacement(p *metadata.Partition, lost uint64) *controllerpb.ChangeReplica
 	return m
 }
 
-// mayBeNeeded returns why a partition may still need a damaged replica, nil if it does not.
+// mayBeNeeded returns why a partition may still need a corrupt replica, nil if it does not.
 func (r *round) mayBeNeeded(topic *metadata.Topic, p *metadata.Partition, gone metadata.Replica, confirmed bool) *Error {
 	if confirmed && slices.Contains(p.Target(), gone) && (reachesOtherNodes(p) || p.Change != nil && len(p.Replicas) < 3) {
-		// The Raft group may have the voters of an earlier target, so the previous replicas do not
-		// tell whether it has a majority. The confirmation does. A shrink that was turned back has
-		// added no replica, and two previous replicas have no majority without one of them.
+		// The Raft group may have the voters of an earlier target, so the previous replicas do not tell whether it
+		// has a majority. The confirmation does. A shrink that was reverted has added no replica, and two previous
+		// replicas have no majority without one of them.
 		return nil
 	}
 	sets := [][]metadata.Replica{p.Replicas, p.Target()}
 	small := len(p.Target()) < 3 && slices.Contains(p.Target(), gone)
 	spare := confirmed && (small || !slices.Contains(p.Replicas, gone))
 	if spare {
-		// A quorum has confirmed a leader without the damaged replica. The change would never end,
-		// because the replica is a new one, or a small target has no majority without it.
+		// A quorum has confirmed a leader without the corrupt replica. The change would never end, because the
+		// replica is a new one, or a small target has no majority without it.
 		sets = sets[:1]
 	}
 	for _, set := range sets {
 		if sound := r.sound(p, set, gone.ID); sound < len(set)/2+1 {
-			return refuse(ErrNoQuorum, "%s-%d: replica %d on node %d can't be replaced: only %d of %d replicas are sound and reachable, and its records may be needed; "+
-				"bring the other replicas' nodes back first", topic.Name, p.Index, gone.ID, gone.Node, sound, len(set))
+			return refuse(ErrNoQuorum, "%s-%d: replica %d on node %d can't be replaced: only %d of %d replicas are "+
+				"healthy and reachable, and its records may be needed; bring the other replicas' nodes back first", topic.Name,
+				p.Index, gone.ID, gone.Node, sound, len(set))
 		}
 	}
 	if spare && slices.Contains(p.Target(), gone) {
@@ -253,7 +260,8 @@ func (r *round) mayBeNeeded(topic *metadata.Topic, p *metadata.Partition, gone m
 	}
 	for _, x := range turnedBack(p) {
 		if s := r.placer().spot(x.Node); x.ID == gone.ID || s == nil || !s.live {
-			return refuse(ErrNoQuorum, "%s-%d: replica %d on node %d can't be replaced before the move that was turned back has ended: the replica on node %d may be needed for that",
+			return refuse(ErrNoQuorum, "%s-%d: replica %d on node %d can't be replaced before the reverted reassignment "+
+				"has completed: the replica on node %d may be needed for that",
 				topic.Name, p.Index, gone.ID, gone.Node, x.Node)
 		}
 	}
@@ -282,7 +290,7 @@ func turnedBack(p *metadata.Partition) (out []metadata.Replica) {
 	return out
 }
 
-// sound returns how many replicas of set, other than one, are not lost and can be reached.
+// countHealthy returns how many replicas of set, other than one, are not lost and can be reached.
 func (r *round) sound(p *metadata.Partition, set []metadata.Replica, without uint64) (n int) {
 	places := r.placer()
 	for _, x := range set {
@@ -460,8 +468,9 @@ func (r *round) removeNode(d *decision, id int32, mark metadata.RequestMark, don
 		if voters > 1 && reachable < voters/2+1 {
 			// The node may be about to return. Then its vote would commit its own removal, and the
 			// remaining nodes would have no majority.
-			item.Error = refuse(ErrNodeInUse, "node %d can't be removed: without it only %d of the %d nodes that vote on the cluster's metadata can be reached, "+
-				"and that is no majority: start the others first", id, reachable, voters).proto()
+			item.Error = refuse(ErrNodeInUse,
+				"node %d can't be removed: without it only %d of the %d nodes that vote on the cluster's metadata can be reached, "+
+					"and that is no majority: start the others first", id, reachable, voters).proto()
 			return nil
 		}
 		if voters == 1 {

@@ -51,7 +51,8 @@ func TestReassignmentIsStateUntilItsGroupSaysSo(t *testing.T) {
 	before := fc.part()
 	wantErr(t, "moving", fc.reassign(t, 2, moveTo(4, 2, 3)), nil)
 	p := fc.part()
-	if p.Change == nil || !slices.Equal(p.Replicas, before.Replicas) || !slices.Equal(p.Founders, []uint64{before.Replicas[0].ID, before.Replicas[1].ID, before.Replicas[2].ID}) {
+	if p.Change == nil || !slices.Equal(p.Replicas, before.Replicas) ||
+		!slices.Equal(p.Founders, []uint64{before.Replicas[0].ID, before.Replicas[1].ID, before.Replicas[2].ID}) {
 		t.Fatalf("%+v", p)
 	}
 	added := p.Change.Adding[0]
@@ -166,7 +167,7 @@ func TestReassignmentRefusals(t *testing.T) {
 }
 
 // A new replica replaces a lost one on the same node, but only if a majority of the replicas is
-// sound.
+// healthy.
 func TestReplacementOfALostReplica(t *testing.T) {
 	fc, l := changing(t)
 	was := fc.part()
@@ -185,7 +186,7 @@ func TestReplacementOfALostReplica(t *testing.T) {
 	if adding, removing := p.Moves(); len(adding)+len(removing) > 0 || !slices.Equal(p.Nodes(), []int32{1, 2, 3}) {
 		t.Errorf("clients are told of a move: %v %v", adding, removing)
 	}
-	// Replacing a second one would leave one sound replica of three.
+	// Replacing a second one would leave one healthy replica of three.
 	wantErr(t, "another", fc.ctl(1).ReplaceReplica(testContext(t), was.Group, was.Replicas[0].ID, true), ErrNoQuorum)
 	// A further reassignment that is cancelled does not return to the lost replica.
 	wantErr(t, "moving", fc.reassign(t, 1, moveTo(4, 1, 3)), nil)

@@ -44,8 +44,8 @@ func (c *Controller) CreateFirstUsers(ctx context.Context, users []auth.UserChan
 	return errors.Join(errs...)
 }
 
-// EndLogin ends a login to the console before its time. It may be called on any node, while no node
-// runs a release without a console.
+// EndLogin revokes a console session before it expires. It may be called on any node, while no node runs a
+// release without a console.
 func (c *Controller) EndLogin(ctx context.Context, id []byte, ends time.Time) error {
 	ask := &controllerpb.AskChangeUsers{Changes: []*controllerpb.AskChangeUsers_Change{{EndLogin: &controllerpb.EndedLogin{Id: id, Ends: ends.Unix()}}}}
 	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_ChangeUsers{ChangeUsers: ask}}, 1)
@@ -104,7 +104,8 @@ func securityResults(ans *controllerpb.Answer, err error, n int) []SecurityResul
 // does not know them: such a node would stop, or ignore them. Once there is one, the cluster takes
 // no such node (node.Node.clusterVersion).
 func (r *round) olderNode() *Error {
-	if r.c.cfg.Current == nil || r.b.Users() != nil || r.b.ACLs() != nil || r.b.Quotas() != nil || r.b.HasFirstUsers() || r.b.BrokerConfigs(-1)[config.AuthorizerMode] != "" {
+	if r.c.cfg.Current == nil || r.b.Users() != nil || r.b.ACLs() != nil || r.b.Quotas() != nil || r.b.HasFirstUsers() ||
+		r.b.BrokerConfigs(-1)[config.AuthorizerMode] != "" {
 		return nil
 	}
 	return r.refuseOlder("users, ACLs and quotas")
@@ -166,7 +167,7 @@ func (r *round) changeUsers(d *decision, ask *controllerpb.AskChangeUsers, mark 
 		}
 		if !r.b.Users().Has(c.User) && !seen[c.User] {
 			if users >= r.c.cfg.Limits.Users {
-				return nil, 0, refuse(ErrPolicy, "there are %d users, which is the most that a cluster takes", users)
+				return nil, 0, refuse(ErrPolicy, "the cluster has %d users, which is the limit", users)
 			}
 			users++
 			seen[c.User] = true
@@ -195,8 +196,8 @@ func (r *round) changeUsers(d *decision, ask *controllerpb.AskChangeUsers, mark 
 	return &controllerpb.Command{Op: &controllerpb.Command_ChangeUsers{ChangeUsers: op}}
 }
 
-// needsRoom reports whether a full image must refuse a credential. A password can still be changed,
-// with a salt of a usual length.
+// growsImage reports whether a full image must refuse a credential. A password can still be changed, with a
+// salt of a usual length.
 func needsRoom(users *auth.Users, c auth.UserChange) bool {
 	const usualSalt = 40
 	old := users.Credential(c.User, c.Mechanism)
@@ -213,11 +214,11 @@ func keyOf(c *controllerpb.Credential) credentialKey {
 	return credentialKey{c.GetUser(), c.GetMechanism()}
 }
 
-// outdated returns the credentials of a user that a new password ends: those for other mechanisms,
-// if the user has one for this mechanism already. Otherwise the change adds a mechanism, and the
-// user keeps the others. Kafka ends none (ScramControlManager), so that the old password remains
-// valid. It takes one mechanism in a request, and a tool that sets both one after the other gets
-// both. A request that a client sends again has the same credential, and ends nothing.
+// outdated returns the credentials of a user that a new password invalidates: those for other mechanisms, if
+// the user has one for this mechanism already. Otherwise the change adds a mechanism, and the user keeps the
+// others. Kafka invalidates none (ScramControlManager), so that the old password remains valid. It takes one
+// mechanism in a request, and a tool that sets both one after the other gets both. A request that a client
+// sends again has the same credential, and invalidates nothing.
 func outdated(users *auth.Users, c auth.UserChange) (old []*controllerpb.Credential) {
 	if have := users.Credential(c.User, c.Mechanism); have == nil || have.Same(c.Credential) {
 		return nil
@@ -245,7 +246,7 @@ func (r *round) createACLs(d *decision, asked []*controllerpb.ACL, mark metadata
 		case r.b.ACLs().Has(a):
 			return nil, 0, nil
 		case r.b.ACLs().Len()+len(op.Add) >= r.c.cfg.Limits.ACLs:
-			return nil, 0, refuse(ErrPolicy, "there are %d ACLs, which is the most that a cluster takes: use prefixes, or delete others first", r.c.cfg.Limits.ACLs)
+			return nil, 0, refuse(ErrPolicy, "the cluster has %d ACLs, which is the limit: use prefixes, or delete others first", r.c.cfg.Limits.ACLs)
 		}
 		if err := r.noRoom(); err != nil {
 			return nil, 0, err
@@ -303,7 +304,8 @@ func applyChangeUsers(b *metadata.Builder, op *controllerpb.ChangeUsers) (damage
 				super += ";" + string(auth.User(c.User))
 			}
 		}
-		b.PutBrokerConfigs(-1, updated(b.BrokerConfigs(-1), &controllerpb.ConfigUpdate{Set: []*controllerpb.Config{{Name: config.SuperUsers, Value: strings.Trim(super, ";")}}}))
+		b.PutBrokerConfigs(-1, updated(b.BrokerConfigs(-1),
+			&controllerpb.ConfigUpdate{Set: []*controllerpb.Config{{Name: config.SuperUsers, Value: strings.Trim(super, ";")}}}))
 	}
 	b.PutUsers(b.Users().With(op.Secret, changes...).WithEnded(endedFromProto(op.EndedLogins), op.Now), op.First)
 	return nil

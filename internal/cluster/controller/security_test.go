@@ -24,7 +24,8 @@ func user(name string, c *auth.Credential) auth.UserChange {
 }
 
 func readACL(topic string) auth.ACL {
-	return auth.ACL{Resource: auth.Resource{Type: auth.Topic, Name: topic, Pattern: auth.Literal}, Principal: "User:a", Host: "*", Operation: auth.Read, Permission: auth.Allow}
+	return auth.ACL{Resource: auth.Resource{Type: auth.Topic, Name: topic, Pattern: auth.Literal}, Principal: "User:a", Host: "*",
+		Operation: auth.Read, Permission: auth.Allow}
 }
 
 func TestUsersAndACLsAreOnEveryNode(t *testing.T) {
@@ -129,9 +130,11 @@ func TestNoUsersAndACLsBeforeEveryNodeKnowsThem(t *testing.T) {
 	older := []int32{2, 3}
 	fc := newFakeCluster(t, testImage(3), 1, func(c *Config) { c.Current = func([]int32) []int32 { return older } })
 	c, ctx := fc.ctl(1), testContext(t)
-	mode := c.AlterConfigs(ctx, []ConfigChange{{Resource: Resource{Type: ResourceBroker}, Ops: []config.Op{set(config.AuthorizerMode, "enforce")}}}, false)[0].Err
+	mode := c.AlterConfigs(ctx, []ConfigChange{{Resource: Resource{Type: ResourceBroker},
+		Ops: []config.Op{set(config.AuthorizerMode, "enforce")}}}, false)[0].Err
 	for what, err := range map[string]error{
-		"a user": c.ChangeUsers(ctx, []auth.UserChange{user("a", credential("x"))})[0].Err, "an ACL": c.CreateACLs(ctx, []auth.ACL{readACL("t")})[0].Err, "the mode": mode,
+		"a user": c.ChangeUsers(ctx, []auth.UserChange{user("a", credential("x"))})[0].Err,
+		"an ACL": c.CreateACLs(ctx, []auth.ACL{readACL("t")})[0].Err, "the mode": mode,
 	} {
 		if !errors.Is(err, ErrOlderNode) || !strings.Contains(err.Error(), "nodes [2 3] are down, or run") {
 			t.Errorf("%s: %v", what, err)
@@ -172,7 +175,8 @@ func TestAFullBatchTakesAllFirstUsers(t *testing.T) {
 func TestLimitsOfUsersAndACLs(t *testing.T) {
 	fc := newFakeCluster(t, testImage(1), 1, func(c *Config) { c.Limits.Users, c.Limits.ACLs = 2, 2 })
 	ctx := testContext(t)
-	for i, r := range fc.ctl(1).ChangeUsers(ctx, []auth.UserChange{user("a", credential("x")), user("b", credential("x")), user("c", credential("x")), user("a", credential("y"))}) {
+	for i, r := range fc.ctl(1).ChangeUsers(ctx, []auth.UserChange{user("a", credential("x")), user("b", credential("x")),
+		user("c", credential("x")), user("a", credential("y"))}) {
 		wantErr(t, "a user", r.Err, []error{nil, nil, ErrPolicy, nil}[i])
 	}
 	for i, r := range fc.ctl(1).CreateACLs(ctx, []auth.ACL{readACL("a"), readACL("b"), readACL("c")}) {
@@ -213,7 +217,8 @@ func TestANewPasswordEndsTheOldOne(t *testing.T) {
 func TestAccessConfigsCountForAllBrokers(t *testing.T) {
 	fc := newFakeCluster(t, testImage(1), 1)
 	change := func(broker string, op config.Op) error {
-		return fc.ctl(1).AlterConfigs(testContext(t), []ConfigChange{{Resource: Resource{Type: ResourceBroker, Name: broker}, Ops: []config.Op{op}}}, false)[0].Err
+		return fc.ctl(1).AlterConfigs(testContext(t),
+			[]ConfigChange{{Resource: Resource{Type: ResourceBroker, Name: broker}, Ops: []config.Op{op}}}, false)[0].Err
 	}
 	wantErr(t, "for one broker", change("1", set(config.AuthorizerMode, "off")), ErrInvalidRequest)
 	wantErr(t, "for all brokers", change("", set(config.AuthorizerMode, "trial")), nil)

@@ -7,15 +7,15 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
 
-// standstillLimit is the time without progress of any move after which the running moves stop
-// counting for movesAtOnce.
+// stallLimit is how long all reassignments may go without progress before they stop counting toward
+// movesAtOnce.
 const standstillLimit = time.Minute
 
-// standstill finds moves that wait for a reason that the controller can't see, such as a broken
-// link between two other nodes, or a replica that the Raft group has removed for an earlier target.
+// stallDetector finds reassignments that are stalled for a reason that the controller can't see, such as a
+// broken link between two other nodes, or a replica that the Raft group has removed for an earlier target.
 //
-// It judges all moves together. A single one may stand still because its leader fills the replicas
-// of other partitions first.
+// It evaluates all reassignments together, because a single one may pause while its leader copies other
+// partitions first.
 type standstill struct {
 	since time.Time               // when a move last began, advanced or ended
 	moves map[uint64]moveProgress // by Raft group
@@ -25,11 +25,11 @@ type standstill struct {
 type moveProgress struct {
 	number uint64 // of the change
 	filled int64  // Usage.filled when it last advanced
-	stands bool   // it was part of a standstill, and has not advanced since
+	stands bool   // it was found stalled, and has not advanced since
 }
 
-// observe compares the moves with those of the last call, and returns the Raft groups whose moves
-// stand still. Only reports from after standstillLimit show a standstill.
+// observe compares the reassignments with those of the last call, and returns the Raft groups whose
+// reassignments are stalled. Only reports taken after stallLimit has passed can show a stall.
 func (s *standstill) observe(img *metadata.Image, use *Usage, now time.Time) map[uint64]bool {
 	moves := map[uint64]moveProgress{}
 	for id, ref := range img.Groups.All() {

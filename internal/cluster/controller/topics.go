@@ -94,7 +94,7 @@ func (r *round) createTopics(d *decision, asked []*controllerpb.AskCreateTopics_
 // newTopic decides whether a topic can be created, and on which nodes.
 func (r *round) newTopic(d *decision, t *controllerpb.AskCreateTopics_Topic, id uuid.UUID) (*controllerpb.NewTopic, *Error) {
 	if t.Name == metadata.MetadataTopic {
-		return nil, refuse(ErrInvalidRequest, "topic %q is the cluster's own and can't be created", t.Name)
+		return nil, refuse(ErrInvalidRequest, "topic %q is reserved and can't be created", t.Name)
 	}
 	if err := checkTopicName(t.Name); err != nil {
 		return nil, err
@@ -111,7 +111,8 @@ func (r *round) newTopic(d *decision, t *controllerpb.AskCreateTopics_Topic, id 
 		return nil, refuse(ErrTopicExists, "topic %q exists", t.Name)
 	}
 	if other := r.collision(t.Name); other != "" {
-		return nil, refuse(ErrInvalidTopic, "topic %q collides with topic %q: names that differ in '.' and '_' only can't be told apart in metrics", t.Name, other)
+		return nil, refuse(ErrInvalidTopic,
+			"topic %q collides with topic %q: names that differ in '.' and '_' only can't be told apart in metrics", t.Name, other)
 	}
 	if err := config.ValidateTopic(configsFromProto(t.Configs), r.configLayers()); err != nil {
 		return nil, configError(ResourceTopic, err)
@@ -178,7 +179,7 @@ func (r *round) checkCount(topic string, total, added int) *Error {
 		return refuse(ErrInvalidPartitions, "topic %q: %d partitions, at most %d are allowed", topic, total, l.PartitionsPerTopic)
 	}
 	if r.partitions+added > l.Partitions && !metadata.IsInternal(topic) {
-		return refuse(ErrPolicy, "topic %q: %d more partitions; the cluster has %d and takes %d in all", topic, added, r.partitions, l.Partitions)
+		return refuse(ErrPolicy, "topic %q: %d more partitions; the cluster has %d and its limit is %d", topic, added, r.partitions, l.Partitions)
 	}
 	return nil
 }
@@ -207,7 +208,9 @@ func (r *round) assigned(topic string, ps []*controllerpb.Placement, factor int)
 			}
 		}
 		if live := places.liveOf(p.Nodes); live < factor/2+1 {
-			return refuse(ErrInvalidAssignment, "topic %q: of the brokers %v, to which partition %d of the assignment goes, %d can be reached, and %d are needed", topic, p.Nodes, i, live, factor/2+1)
+			return refuse(ErrInvalidAssignment,
+				"topic %q: of the brokers %v, to which partition %d of the assignment goes, %d can be reached, and %d are needed",
+				topic, p.Nodes, i, live, factor/2+1)
 		}
 	}
 	places.count(ps, 1)

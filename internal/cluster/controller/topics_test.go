@@ -89,7 +89,8 @@ func TestCreateTopicsValidation(t *testing.T) {
 	}{
 		{topic(""), ErrInvalidTopic}, {topic("."), ErrInvalidTopic}, {topic(".."), ErrInvalidTopic}, {topic("a b"), ErrInvalidTopic},
 		{topic("ü"), ErrInvalidTopic}, {topic("a/b"), ErrInvalidTopic}, {topic(strings.Repeat("x", 250)), ErrInvalidTopic},
-		{topic("a_b"), ErrInvalidTopic}, {topic("exists"), ErrTopicExists}, {n("a.b", func(x *NewTopic) { x.Configs = map[string]string{"no.such": "x"} }), ErrTopicExists},
+		{topic("a_b"), ErrInvalidTopic}, {topic("exists"), ErrTopicExists},
+		{n("a.b", func(x *NewTopic) { x.Configs = map[string]string{"no.such": "x"} }), ErrTopicExists},
 		{topic("__cluster_metadata"), ErrInvalidRequest},
 		{topic("dup"), ErrInvalidRequest}, {topic("dup"), ErrInvalidRequest},
 		{n("p0", func(x *NewTopic) { x.Partitions = 0 }), ErrInvalidPartitions},
@@ -257,7 +258,8 @@ func twoThousandTopics(t *testing.T, anyhow bool) bool {
 	mustCreate(t, fc.ctl(2), ask...)
 	took := time.Since(start)
 	runtime.ReadMemStats(&after)
-	t.Logf("2,000 topics, 6,000 partitions, three nodes in one process: %v, %d KiB allocated, entry of %d KiB", took, (after.TotalAlloc-before.TotalAlloc)>>10, fc.size>>10)
+	t.Logf("2,000 topics, 6,000 partitions, three nodes in one process: %v, %d KiB allocated, entry of %d KiB", took,
+		(after.TotalAlloc-before.TotalAlloc)>>10, fc.size>>10)
 	if took >= attemptTimeout && !anyhow {
 		return false
 	}

@@ -19,14 +19,14 @@ type Usage struct {
 
 	written map[uint64]uint64          // by Raft group, from the replica with the highest figure
 	held    map[int32]map[uint64]int64 // the bytes of each replica, by node and Raft group
-	unsound map[int32]map[uint64]bool  // by node and replica id (gossip.Report.Unsound)
+	unsound map[int32]map[uint64]bool  // by node and replica id (gossip.Report.Unhealthy)
 	hanging []int32                    // the nodes whose log hangs
 
 	// heldBefore and bytesBefore are held and Bytes of the reports before.
 	heldBefore  map[int32]map[uint64]int64
 	bytesBefore map[uint64]int64
 
-	standing map[uint64]bool // the Raft groups whose moves stand still; Balance sets it
+	standing map[uint64]bool // the Raft groups whose reassignments are stalled; Balance sets it
 }
 
 // Disk is the disk of a node, in bytes.
@@ -80,7 +80,7 @@ func (u *Usage) Add(now time.Time, reports map[int32]*gossip.Report) {
 	*u = next
 }
 
-// unsoundNodes returns the nodes that have reported their replica of a partition as unsound.
+// unhealthyNodes returns the nodes that have reported their replica of a partition as unhealthy.
 func (u *Usage) unsoundNodes(p *metadata.Partition) (nodes []int32) {
 	for _, r := range p.All() {
 		if u.unsound[r.Node][r.ID] {

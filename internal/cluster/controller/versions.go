@@ -12,9 +12,9 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// RequireVersion keeps nodes that do not speak a version of the protocol between nodes out of the
-// cluster for good (metadata.Image.MinVersion). A feature calls it before it stores or sends
-// anything that such nodes would misread. Once that has succeeded, further calls cost nothing.
+// RequireVersion permanently excludes nodes that do not support a version of the peer protocol
+// (metadata.Image.MinVersion). A feature calls it before it stores or sends anything that such nodes would
+// misread. Once that has succeeded, further calls cost nothing.
 //
 // The error matches ErrOlderNode while the cluster may have such a node. It may be called on any
 // node.

@@ -9,8 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
 
-// Observer provides the facts about other nodes that the judgement of partitions needs. A View is
-// one.
+// Observer provides the cluster state that is needed to evaluate partition health. View implements it.
 type Observer interface {
 	// Leader is View.Leader.
 	Leader(raftGroup uint64) (node, epoch int32)
@@ -72,7 +71,7 @@ func refills(p *metadata.Partition, node int32) bool {
 	return p.Change != nil && slices.ContainsFunc(p.Replicas, func(r metadata.Replica) bool { return r.Node == node && p.Lost(r.ID) })
 }
 
-// Suffering is a partition without a leader, or without some of its replicas.
+// UnhealthyPartition is an offline or under-replicated partition.
 type Suffering struct {
 	Topic     string
 	Partition int32
@@ -99,23 +98,21 @@ func (s Suffering) String() string {
 	return text
 }
 
-// Health is how the partitions of the cluster are, as one node sees them. The metadata's own Raft
-// group is not among them.
+// Health summarizes the cluster's partitions as one node sees them. It excludes the metadata Raft group.
 type Health struct {
 	Partitions int
 	// Leaderless and UnderReplicated count partitions. One may be both.
 	Leaderless, UnderReplicated int
-	// Sufferers counts the partitions that are one or both.
+	// Unhealthy counts the partitions that are one or both.
 	Sufferers int
 	// UnderReplicatedHere counts the under-replicated partitions that this node leads. Its sum over
 	// all nodes is that of the cluster.
 	UnderReplicatedHere int
-	// Suffering has some of these partitions, those without a leader first, then by topic and
-	// partition.
+	// Examples has some of these partitions, those without a leader first, then by topic and partition.
 	Suffering []Suffering
 }
 
-// Examine judges all partitions of an image, and lists at most so many of those that suffer.
+// Examine evaluates all partitions of an image. most limits how many unhealthy ones it lists.
 //
 // Raft groups with ids from firstNew on have just been created. While all their nodes are alive they
 // count as healthy, because they still have to open their replicas and elect their first leader.
@@ -156,8 +153,8 @@ func Examine(o Observer, self int32, img *metadata.Image, firstNew uint64, most 
 	return h
 }
 
-// note keeps the first partitions in the order of compare, so that the list is the same each time
-// although that of a map is not.
+// note keeps the first partitions in the order of compare, so that the list does not depend on map iteration
+// order.
 func (h *Health) note(s Suffering, most int) {
 	if n := len(h.Suffering); n == most && (n == 0 || s.compare(h.Suffering[n-1]) > 0) {
 		return

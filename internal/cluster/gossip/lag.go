@@ -21,8 +21,7 @@ const (
 	// lagPause is the time between two lists, since thousands of partitions may catch up at the
 	// same time.
 	lagPause = 250 * time.Millisecond
-	// maxLagging is how many Raft groups a list has at most. Of more than that, some seem to be in
-	// sync.
+	// maxLagging limits the Raft groups in a list. Lagging replicas beyond it appear to be in sync.
 	maxLagging = 50_000
 )
 

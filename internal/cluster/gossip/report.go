@@ -10,7 +10,7 @@ type Report struct {
 	// DiskSize and DiskFree are in bytes; a size of 0 means that they are not known.
 	DiskSize, DiskFree uint64
 	Replicas           []ReplicaReport
-	// Unsound are the ids of the node's replicas that are damaged, fenced, or failed to open.
+	// Unhealthy has the ids of the node's replicas that are corrupt, fenced, or failed to open.
 	Unsound []uint64
 	// Hangs says that the node's log has been stalled for long.
 	Hangs bool
@@ -26,9 +26,9 @@ type ReplicaReport struct {
 
 const reportVersion = 3
 
-// Encode returns the version, the disk's size and free space, the number of replicas, and the three
-// numbers of each. Since version 2 the number of unsound replicas and their ids follow, and since
-// version 3 a 1 if the log hangs, else a 0. All but the version are uvarints.
+// Encode returns the version, the disk's size and free space, the number of replicas, and the three numbers of
+// each. Since version 2 the number of unhealthy replicas and their ids follow, and since version 3 a 1 if the
+// log hangs, else a 0. All but the version are uvarints.
 func (r *Report) Encode() []byte {
 	b := make([]byte, 0, 32+12*len(r.Replicas))
 	b = append(b, reportVersion)

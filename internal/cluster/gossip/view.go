@@ -1,7 +1,6 @@
-// Package gossip holds a node's observations of the other nodes: the leader of each Raft group,
-// which nodes can be reached, how far each node's metadata has come, and which release it runs.
-// Nodes learn this from their Raft groups and from each other by gossip, so it may be out of date.
-// It tells clients which node to ask. Decisions are the Raft groups' own.
+// Package gossip maintains a node's view of the cluster: the leader of each Raft group, and each peer's
+// liveness, metadata index and release. The view comes from local Raft replicas and from gossip, so it may be
+// stale. It is used to route clients. The Raft groups remain authoritative.
 package gossip
 
 import (
@@ -54,7 +53,7 @@ type View struct {
 	leaders map[uint64]leadership // by Raft group
 	indexes map[int32]uint64      // the metadata index that each node has reached
 	live    map[int32]bool        // peers that are connected
-	hanging map[int32]bool        // those of them whose processes stand still
+	hanging map[int32]bool        // connected peers whose processes are stalled
 	changed chan struct{}         // closed at the next change of the View
 	// succeeded says for each node when another has last taken a leadership from it.
 	succeeded map[int32]time.Time
@@ -87,7 +86,8 @@ func NewView(self int32, images metadata.Source, sender Sender, clk clock.Clock)
 	return &View{
 		self: self, images: images, sender: sender, clk: clk, wake: make(chan struct{}, 1), lagWake: make(chan struct{}, 1),
 		lagging: make(map[int32]map[uint64][]int32), succeeded: make(map[int32]time.Time),
-		leaders: make(map[uint64]leadership), indexes: make(map[int32]uint64), live: make(map[int32]bool), hanging: make(map[int32]bool), changed: make(chan struct{}),
+		leaders: make(map[uint64]leadership), indexes: make(map[int32]uint64), live: make(map[int32]bool),
+		hanging: make(map[int32]bool), changed: make(chan struct{}),
 		leading: make(map[uint64]uint64), unsent: make(map[uint64]uint64), sendAll: make(map[int32]bool), heardFrom: make(map[int32]bool),
 	}
 }
@@ -275,8 +275,8 @@ func (v *View) PeerDown(node int32) {
 	v.notify()
 }
 
-// PeerHangs says that the process of a connected peer stands still, or that it goes on. Until the
-// connection ends, which may take long, nothing waits for such a peer, and it gets no new replicas.
+// PeerHangs says that the process of a connected peer has stalled or resumed. Until the connection ends, which
+// may take long, nothing waits for such a peer, and it gets no new replicas.
 func (v *View) PeerHangs(node int32, hangs bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -467,7 +467,8 @@ func TestALeaderWithoutSuccessorIsForgotten(t *testing.T) {
 	expect := func(when string, v *View, group uint64, want, wantEpoch int32) {
 		t.Helper()
 		if node, epoch := v.Leader(group); node != want || epoch != wantEpoch {
-			t.Fatalf("%s: node %d says that node %d leads group %d in epoch %d, want node %d and epoch %d", when, v.NodeID(), node, group, epoch, want, wantEpoch)
+			t.Fatalf("%s: node %d says that node %d leads group %d in epoch %d, want node %d and epoch %d", when, v.NodeID(),
+				node, group, epoch, want, wantEpoch)
 		}
 	}
 	v1.Observe(rs[2], status(5, 1, true))

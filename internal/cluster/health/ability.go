@@ -2,23 +2,23 @@ package health
 
 import "time"
 
-// A node that leads most of the traffic has no peer that does as much work. It is compared with itself
-// then: work that it has done without delay not long ago is no excuse for a delay now.
+// A node that leads most of the traffic has no equally loaded peer to be compared with, so it is compared with
+// its own history. A load that it recently sustained at low latency does not explain high latency now.
 const (
-	// calmTime is how long a stage must have kept up. It is longer than a figure looks back, because the
-	// figure is still low in the first seconds of an overload.
+	// calmTime is how long a stage must sustain a load at low latency. It is longer than the latency window,
+	// because the windowed latency is still low in the first seconds of an overload.
 	calmTime = 2 * windowSeconds * time.Second
-	// abilityAge is how long that is remembered.
+	// capacityTTL is how long a measured capacity remains valid.
 	abilityAge = 15 * time.Minute
 )
 
-// ability is the most work in a second that a node's stage has done without delay.
+// capacity is the highest throughput that a node's stage has sustained at low latency.
 type ability struct {
 	work    uint64
 	shownAt time.Time
 
-	// The stage has been without delay since calmSince, which is zero otherwise, and has done at least
-	// this work all the time.
+	// calmSince is when the current period of low latency began, or zero outside one. least is the lowest
+	// throughput in that period.
 	calmSince time.Time
 	least     uint64
 }
@@ -43,8 +43,8 @@ func (a *ability) observe(now time.Time, l load, threshold time.Duration) {
 	}
 }
 
-// abilities has those of each node, by stage. The disk's are not used: its followers write as much as a
-// leader does, and the same bytes may be few operations or many.
+// capacities holds the capacity of each node, by stage. Disk capacity is not tracked: followers write as much
+// as their leader, and the same number of bytes can need very different IOPS.
 type abilities map[int32][stages]ability
 
 func (as abilities) observe(now time.Time, s *survey) {

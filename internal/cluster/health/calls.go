@@ -21,15 +21,14 @@ type Forwarder interface {
 // answerWait is how long a former leader has to answer the requests that were sent to it.
 const answerWait = time.Second
 
-// Calls is a Forwarder that does not wait for a former leader which is sick or silent. Such a node's
-// connection may stay open for long, and its answers may never arrive. The requests that were sent to
-// it before it lost a leadership end with transport.ErrUnknownOutcome, in the order of their sending.
-// All exported fields are required.
+// Calls is a Forwarder that abandons requests to a degraded or unresponsive former leader, whose connection may
+// stay open although no response ever arrives. Requests that were sent to it before it lost a leadership fail
+// with transport.ErrUnknownOutcome, in send order. All exported fields are required.
 type Calls struct {
 	Forwarder
 	Clock clock.Clock
-	// Failing says whether a node is sick or silent, and Succeeded when another node has last taken a
-	// leadership from it.
+	// Failing reports whether a node is degraded or unresponsive. Succeeded returns when it last lost a leadership
+	// to another node.
 	Failing   func(node int32) bool
 	Succeeded func(node int32) time.Time
 
@@ -72,7 +71,7 @@ func (c *Calls) begin(node int32, abandon func()) *request {
 	return r
 }
 
-// end returns true for the first of a request's answer and its abandonment.
+// end removes a pending request. The response and the abandonment both call it, and only the first gets true.
 func (c *Calls) end(r *request) (first bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -6,30 +6,30 @@ import (
 )
 
 const (
-	// slowerBy is how many times the others' figure a stage must take to count as slow.
+	// slowerBy is the factor by which a stage's latency must exceed that of the other nodes to count as slow.
 	slowerBy = 4
-	// slowerByUnderLoad takes its place beside a node that has half the threshold itself. Queues of
-	// overloaded nodes differ severalfold by chance.
+	// slowerByUnderLoad replaces slowerBy if the baseline node has itself reached half the threshold. The queues
+	// of overloaded nodes differ severalfold by chance.
 	slowerByUnderLoad = 16
-	// jammed is the figure from which a link that carries next to nothing counts as broken.
+	// stalledLatency is the latency at which a link with almost no traffic counts as broken.
 	jammed = 2 * time.Second
 )
 
-// lightWork is the work in a second that explains no delay of a stage.
+// lightWork is the throughput of each stage that is too low to explain any latency.
 var lightWork = [stages]uint64{Processor: 150_000, Disk: 2 << 20, Network: 1 << 20}
 
-// survey is what a node knows of the cluster at one moment.
+// survey is a snapshot of this node's health information about the cluster.
 type survey struct {
-	nodes     []int32           // all of the cluster, ascending
-	reports   map[int32]*report // the fresh ones, with this node's own
-	threshold time.Duration     // the lowest figure that counts as slow
+	nodes     []int32           // all cluster members, in ascending order
+	reports   map[int32]*report // the recent reports, including this node's
+	threshold time.Duration     // the lowest latency that counts as slow
 	abilities abilities
 }
 
 func (s *survey) majority() int { return len(s.nodes)/2 + 1 }
 func (s *survey) minority() int { return len(s.nodes) - s.majority() }
 
-// runs says whether this node hears a node, or hears a peer that does.
+// runs reports whether a node is known to be alive, from its own report or from a peer's.
 func (s *survey) runs(node int32) bool {
 	return s.reports[node] != nil || slices.ContainsFunc(s.nodes, func(id int32) bool { return s.reports[id].link(node).up })
 }
@@ -43,8 +43,8 @@ func (s *survey) between(a, b int32) load {
 // profile has a node's load at each stage.
 type profile [stages]load
 
-// profileOf returns the profile of a node that has reported. The network's figure is that of the
-// slowest link which the node needs for a majority. So a sick peer does not raise it.
+// profileOf returns the profile of a node that has reported. Network latency is that of the slowest link which
+// the node needs for a majority, so one degraded peer does not raise it.
 func (s *survey) profileOf(node int32) profile {
 	r := s.reports[node]
 	network := load{work: r.clientBytes}
@@ -63,9 +63,9 @@ func (s *survey) profileOf(node int32) profile {
 	return profile{Processor: r.processor, Disk: r.disk, Network: network}
 }
 
-// baselineOf returns the profile against which other nodes are compared. Seconds without samples look
-// like seconds without delay, so only steady links count. A node is no baseline until it has enough of
-// them for a majority. By then it has also sampled its processor and its disk for that long.
+// baselineOf returns the profile against which other nodes are compared. Seconds without samples look like
+// seconds without delay, so only steady links count. A node can't be a baseline until it has enough of them for
+// a majority. By then it has also sampled its CPU and its disk for that long.
 func (s *survey) baselineOf(node int32) (p profile, ok bool) {
 	var delays []time.Duration
 	for _, l := range s.reports[node].links {
@@ -87,8 +87,8 @@ func (p profile) worst() time.Duration {
 	return max(p[Processor].delay, p[Disk].delay, p[Network].delay)
 }
 
-// bottleneck returns the stage that holds a node up. A node that waits for the processor does so
-// several times in each of the other stages, so those may have higher figures without being the cause.
+// bottleneck returns the stage that slows a node down. A CPU-starved node waits for the CPU several times
+// within each of the other stages, so those may show higher latency without being the cause.
 func (p profile) bottleneck(threshold time.Duration) Cause {
 	switch {
 	case p[Processor].delay >= max(threshold, p.worst()/slowerBy):
@@ -99,7 +99,8 @@ func (p profile) bottleneck(threshold time.Duration) Cause {
 	return Network
 }
 
-// judge returns the nodes that are at fault now. accused says which ones are accused already.
+// detect returns the nodes that are currently faulty. suspected reports which nodes are already under
+// suspicion.
 func (s *survey) judge(accused func(node int32) bool) (found []Finding) {
 	profiles := map[int32]profile{}
 	var baselines []profile
@@ -117,10 +118,10 @@ func (s *survey) judge(accused func(node int32) bool) (found []Finding) {
 	return s.addBrokenLinks(found, accused)
 }
 
-// slow says whether a node stands out. A majority of the cluster must be much faster at its
-// bottleneck, and faster as a whole. One of them must also do about as much work there, or the node
-// itself must have done so. One that is slow because it does more is busy, and its load would only move
-// with its leaderships.
+// slow reports whether a node is an outlier. A majority of the cluster must be much faster at its bottleneck
+// stage, and faster overall. One of them must also have a similar throughput at that stage, or the node itself
+// must have sustained it before. A node that is slow because of higher load is merely busy, and transferring
+// its leaderships would only move the load.
 func (s *survey) slow(node int32, p profile, baselines []profile) (Finding, bool) {
 	stage := p.bottleneck(s.threshold)
 	if p[stage].delay < s.threshold {
@@ -149,7 +150,7 @@ func (s *survey) muchFaster(other, p profile, stage Cause) bool {
 	return other[stage].delay*factor <= p[stage].delay && other.worst()*2 <= p.worst()
 }
 
-// broken says whether two nodes do not reach each other, while a third has sound links to both.
+// broken reports whether two nodes can't reach each other, while a third has healthy links to both.
 func (s *survey) broken(a, b int32) bool {
 	lost := func(l link) bool { return l.steady && !l.up }
 	both := s.between(a, b)
@@ -163,9 +164,9 @@ func (s *survey) broken(a, b int32) bool {
 	})
 }
 
-// addBrokenLinks adds one end of each broken link to the findings. Neither end knows the other's
-// leaderships or can forward to it, so one of them must lead nothing. All nodes must choose the same:
-// one that is accused already, else the one with more broken links, else the higher id.
+// addBrokenLinks adds one end of each broken link to the findings. Neither end knows the other's leaderships or
+// can forward to it, so one of them must lead nothing. All nodes must choose the same end: one that is already
+// suspected, else the one with more broken links, else the higher id.
 func (s *survey) addBrokenLinks(found []Finding, accused func(int32) bool) []Finding {
 	for {
 		rest := slices.DeleteFunc(slices.Clone(s.nodes), func(id int32) bool { return indexOf(found, id) >= 0 })

@@ -12,7 +12,7 @@ const ms = time.Millisecond
 
 type change = func(*survey)
 
-// cluster returns the survey of so many sound and idle nodes, with changes.
+// cluster returns the survey of so many healthy and idle nodes, with changes.
 func cluster(nodes int32, changes ...change) *survey {
 	s := &survey{reports: map[int32]*report{}, threshold: 100 * ms}
 	for id := int32(1); id <= nodes; id++ {
@@ -129,7 +129,7 @@ func TestAMajorityOfOthersMakesANodeSick(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		given *survey
-		want  string // counted here, and sick
+		want  string // counted here, and degraded
 	}{
 		{"two of three", cluster(3, accuse(1, 2, 3)), "[1] [1]"},
 		{"one, and the node itself", cluster(3, accuse(1, 1, 2)), "[] []"},

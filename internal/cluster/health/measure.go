@@ -7,16 +7,16 @@ import (
 )
 
 const (
-	// probeBytes is the size of one probe in each second. It needs full packets, as entries do. The
-	// others are small: on a stream they wait behind a large one that does not get through.
+	// probeBytes is the size of the one large probe per second, which fills whole packets as Raft entries do. The
+	// other probes can be small, because they queue behind a large one that is stuck in the stream.
 	probeBytes = 4 << 10
 	// maxUnanswered bounds the probes to one peer that are remembered.
 	maxUnanswered = 64
 	// silentAfter is the age from which a peer's report no longer counts.
 	silentAfter = 3 * time.Second
-	// The distance to a peer is the shortest round trip of the last one or two distanceAge.
-	// Only the time beyond distanceTrips round trips is a delay, because a stream under load needs
-	// several.
+	// The base RTT to a peer is the shortest round trip in the last one or two periods of baseRTTPeriod. Only the
+	// time beyond allowedRoundTrips base RTTs counts as latency, because a loaded stream needs several round
+	// trips.
 	distanceAge   = 5 * time.Minute
 	distanceTrips = 3
 )
@@ -56,13 +56,13 @@ type peer struct {
 	received   uint64 // bytes
 
 	up      bool
-	seconds int // for how many up has been as it is
+	seconds int // since up last changed
 	trips   trips
 	work    meter
 }
 
-// setUp begins the measurements anew if the peer has come or gone. The time for which it was
-// stopped or paused says nothing about its speed.
+// setUp resets the measurements when the peer goes up or down, because its downtime says nothing about its
+// latency.
 func (p *peer) setUp(now time.Time, up bool) {
 	if p.up == up {
 		return
@@ -89,15 +89,15 @@ func (p *peer) link(id int32) link {
 	return link{peer: id, up: p.up, steady: p.seconds > slowSeconds, load: load{p.trips.delay(), p.work.perSecond()}}
 }
 
-// trips has the round trips of the probes to a peer. A probe is named by the time at which it was
-// sent, counted from the node's start.
+// trips tracks the round-trip times of the probes to a peer. A probe is identified by its send time, relative
+// to the node's start.
 type trips struct {
 	unanswered []time.Duration // oldest first
 	took       window
-	shortest   [2]time.Duration // of this distanceAge and the one before; 0: there was none
+	shortest   [2]time.Duration // in the current and the previous baseRTTPeriod; 0 without a sample
 }
 
-// probe returns the body of the next probe. The oldest unanswered one counts with its age.
+// probe returns the body of the next probe. It records the age of the oldest unanswered probe as a sample.
 func (t *trips) probe(now time.Duration, large bool) []byte {
 	if len(t.unanswered) > 0 {
 		t.took.add(now - t.unanswered[0])
@@ -118,7 +118,7 @@ func (t *trips) probe(now time.Duration, large bool) []byte {
 // echoBytes is how many of a probe's first bytes its echo repeats.
 const echoBytes = 8
 
-// echoed takes an echo. Earlier probes without one were lost.
+// echoed records the reply to a probe. Earlier probes that are still unanswered are considered lost.
 func (t *trips) echoed(now time.Duration, echo []byte) {
 	sent := time.Duration(binary.BigEndian.Uint64(echo))
 	i, known := slices.BinarySearch(t.unanswered, sent)
@@ -132,7 +132,7 @@ func (t *trips) echoed(now time.Duration, echo []byte) {
 	}
 }
 
-// delay returns the link's figure, without the time that the peer's distance explains.
+// delay returns the link's latency, less the allowance for its base RTT.
 func (t *trips) delay() time.Duration {
 	distance := min(t.shortest[0], t.shortest[1])
 	if distance == 0 {

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// probeInterval is the time between two probes to each peer, and reportInterval that between two
-	// reports and verdicts.
+	// probeInterval is how often each peer is probed. reportInterval is how often the node evaluates the cluster
+	// and sends its report.
 	probeInterval  = 100 * time.Millisecond
 	reportInterval = 500 * time.Millisecond
 	// fewestNodes is the size of the smallest cluster that has a majority without one of its nodes.
@@ -39,16 +39,17 @@ type Config struct {
 	// its release.
 	Nodes func() []int32
 	Live  func(node int32) bool
-	// Threshold returns the lowest figure that counts as slow, or 0 to turn the Monitor off.
+	// Threshold returns the lowest latency that counts as slow, or 0 to turn the Monitor off.
 	Threshold func() time.Duration
-	// Probe returns the longest waits of this node's entries since its last call.
+	// Probe returns the longest CPU and disk delays of this node's Raft entries since the last call.
 	Probe func() (processor, disk time.Duration)
 	Usage func() Usage
-	// OnVerdict is called when the sick nodes have changed, the sound ones beside them, or CutOff.
+	// OnChange is called when the degraded nodes or CutOff change. While any node is degraded, it is also called
+	// when the healthy nodes change.
 	OnVerdict func(*Status)
 }
 
-// Monitor is one node's part in finding sick nodes. It is safe for concurrent use.
+// Monitor runs gray failure detection on one node. It is safe for concurrent use.
 type Monitor struct {
 	cfg     Config
 	started time.Time
@@ -64,17 +65,17 @@ type Monitor struct {
 	peers map[int32]*peer // the other nodes of the cluster; empty while the Monitor is off
 }
 
-// New returns a Monitor that finds no node sick until it runs.
+// New returns a Monitor. It reports no degraded nodes until Run is called.
 func New(cfg Config) *Monitor {
 	m := &Monitor{cfg: cfg, started: cfg.Clock.Now(), records: records{}, abilities: abilities{}, peers: map[int32]*peer{}}
 	m.status.Store(&Status{})
 	return m
 }
 
-// Status returns the latest verdict. It takes no lock.
+// Status returns the latest result. It takes no lock.
 func (m *Monitor) Status() *Status { return m.status.Load() }
 
-// Run measures and judges until ctx ends.
+// Run measures and evaluates node health until ctx ends.
 func (m *Monitor) Run(ctx context.Context) {
 	for {
 		pause := m.step()
@@ -99,7 +100,7 @@ func (m *Monitor) step() time.Duration {
 		m.nextReport = now.Add(reportInterval - probeInterval/2)
 		m.judge(now, s)
 	}
-	// However long this process has stood still, that counts as one second.
+	// A process pause of any length advances the window by only one second.
 	newSecond := !now.Before(m.secondEnds)
 	if newSecond {
 		m.secondEnds = now.Add(time.Second - probeInterval/2)
@@ -110,7 +111,8 @@ func (m *Monitor) step() time.Duration {
 			m.cfg.Peers.Send(id, transport.Envelope{Kind: transport.KindProbe, Body: body})
 		}
 	}
-	// Clients must leave a node that is cut off as soon as possible, so this does not wait for a verdict.
+	// Clients must leave a network-partitioned node as soon as possible, so this does not wait for the next
+	// evaluation.
 	if status := *m.Status(); status.CutOff != m.cutOff(s) {
 		m.publish(now, &Status{Sick: status.Sick, Sound: status.Sound, Delays: status.Delays, CutOff: !status.CutOff})
 	}
@@ -128,7 +130,7 @@ func (m *Monitor) takesPart(node int32) bool {
 	return node != m.cfg.Node && m.cfg.Peers.PeerVersion(node) >= transport.HealthVersion
 }
 
-// meet brings the list of peers up to date, and notes which of them are up.
+// updatePeers refreshes the peer list, and records which peers are up.
 func (m *Monitor) meet(now time.Time, nodes []int32) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -162,7 +164,7 @@ func (m *Monitor) nextProbe(node int32, now time.Time, newSecond bool) []byte {
 	return p.trips.probe(now.Sub(m.started), newSecond)
 }
 
-// judge compares the nodes, tells the peers, and publishes the verdict.
+// evaluate compares the nodes, sends this node's report to its peers, and publishes the new Status.
 func (m *Monitor) judge(now time.Time, s *survey) {
 	processor, disk := m.cfg.Probe()
 	m.local.processor.add(processor)
@@ -171,7 +173,7 @@ func (m *Monitor) judge(now time.Time, s *survey) {
 	m.collect(s, own)
 	m.abilities.observe(now, s)
 
-	// A node that has been removed must not keep its place among the accused.
+	// A removed node must not count toward the limit on suspects.
 	maps.DeleteFunc(m.records, func(id int32, _ *record) bool { return !slices.Contains(s.nodes, id) })
 	own.accused = m.records.update(now, s.judge(m.Status().IsSick), s.minority())
 	status := &Status{CutOff: m.cutOff(s)}
@@ -227,15 +229,15 @@ func (m *Monitor) publish(now time.Time, status *Status) {
 		switch {
 		case before.IsSick(f.Node):
 		case f.Cause == BrokenLink:
-			m.cfg.Logger.Warn("two nodes do not reach each other, so one of them counts as sick", "sick_node", f.Node, "peer", f.Peer)
+			m.cfg.Logger.Warn("the link between two nodes is broken, so one of them is marked as degraded", "sick_node", f.Node, "peer", f.Peer)
 		default:
-			m.cfg.Logger.Warn("a node is sick, and leads only what the others can't", "sick_node", f.Node, "cause", f.Cause.String(),
+			m.cfg.Logger.Warn("a node is sick (degraded), and leads only the partitions that no healthy node can", "sick_node", f.Node, "cause", f.Cause.String(),
 				"delay", f.Delay.Round(time.Millisecond), "others", f.Others.Round(time.Millisecond))
 		}
 	}
 	for _, f := range before.Sick {
 		if !status.IsSick(f.Node) {
-			m.cfg.Logger.Info("a node no longer counts as sick", "sick_node", f.Node)
+			m.cfg.Logger.Info("a node is no longer sick (degraded)", "sick_node", f.Node)
 		}
 	}
 }

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// A node that leads nothing may look sound only because it has less to do. So it stays accused for a
-// probation, which doubles with each relapse. Relapses are forgotten after a long time without a fault.
+// A node that leads nothing may look healthy only because it has less load. It therefore stays suspected for a
+// probation period, which doubles each time the fault recurs. The history is dropped after forgetAfter without
+// a fault.
 const (
 	firstProbation   = 20 * time.Second
 	longestProbation = 32 * firstProbation
@@ -23,13 +24,13 @@ type record struct {
 	accused   bool
 }
 
-// records has the history of each node that was accused not long ago.
+// records holds the fault history of each recently suspected node.
 type records map[int32]*record
 
 func (rs records) accuses(node int32) bool { return rs[node] != nil && rs[node].accused }
 
-// update takes the nodes that are at fault now, and returns those that are accused, at most so many,
-// by ascending id.
+// update records the currently faulty nodes, and returns the suspects by ascending id. most limits their
+// number.
 func (rs records) update(now time.Time, found []Finding, most int) (accused []Finding) {
 	for _, f := range found {
 		if rs.accuses(f.Node) {
@@ -51,7 +52,7 @@ func (rs records) update(now time.Time, found []Finding, most int) (accused []Fi
 	}
 	for _, r := range rs.accused() {
 		f := r.finding
-		// A fault that comes and goes is not called over at each gap.
+		// A short gap in an intermittent fault is not reported as a recovery.
 		if sound := now.Sub(r.faultAt); sound >= windowSeconds*time.Second {
 			f.Probation = r.probation - sound
 		}
@@ -73,9 +74,9 @@ func (rs records) accused() []*record {
 	return slices.DeleteFunc(all, func(r *record) bool { return !r.accused })
 }
 
-// makeRoom says whether one more node may be accused. It ends another node's probation for that. For a
-// node that has been accused before, it ends none before firstProbation is over. A slowness that follows
-// the leaderships would otherwise drive them from node to node.
+// freeSlot reports whether one more node may be suspected, ending another node's probation early if necessary.
+// For a node that was suspected before, it ends no probation before firstProbation has passed. Otherwise
+// slowness that is caused by leader load would push the leaderships from node to node.
 func (rs records) makeRoom(now time.Time, node int32, most int) bool {
 	least := firstProbation
 	if rs[node] == nil {

@@ -29,7 +29,8 @@ func TestProbationDoublesWithEachRelapse(t *testing.T) {
 func TestAnotherNodesRelapseEndsOnlyALongProbation(t *testing.T) {
 	began := time.Unix(0, 0)
 	for after, want := range map[time.Duration]int32{19 * time.Second: 1, 20 * time.Second: 2} {
-		rs := records{1: {finding: Finding{Node: 1}, faultAt: began, probation: longestProbation, accused: true}, 2: {faultAt: began, probation: firstProbation}}
+		rs := records{1: {finding: Finding{Node: 1}, faultAt: began, probation: longestProbation, accused: true},
+			2: {faultAt: began, probation: firstProbation}}
 		if got := ids(rs.update(began.Add(after), []Finding{{Node: 2}}, 1)); !slices.Equal(got, []int32{want}) {
 			t.Errorf("after %v: nodes %v are accused, want %d", after, got, want)
 		}

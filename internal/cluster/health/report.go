@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// Cause says what is wrong with a sick node.
+// Cause says what is wrong with a degraded node.
 type Cause uint8
 
-// The first three causes are the stages of an entry's way. The numbers are sent between nodes.
+// The first three causes are the stages of the write path. The numbers are sent between nodes.
 const (
 	Processor Cause = iota
 	Disk
@@ -23,20 +23,19 @@ const (
 // String returns the name that metrics, the log and the admin protocol use.
 func (c Cause) String() string { return [...]string{"processor", "disk", "network", "link"}[c] }
 
-// Finding says why a node is accused.
+// Finding says why a node is suspected.
 type Finding struct {
 	Node  int32
 	Cause Cause
-	// Delay is the node's figure for that stage, and Others the highest of a majority without it.
+	// Delay is the node's latency at that stage. Others is the highest latency within a majority that excludes it.
 	Delay, Others time.Duration
 	// Peer is the other end of a BrokenLink.
 	Peer int32
-	// Probation is how much longer the node must stay sound. It is 0 while the fault lasts.
+	// Probation is how much longer the node must stay healthy. It is 0 while the fault lasts.
 	Probation time.Duration
 }
 
-// load is the figure of a stage, and the work that the stage does in a second: microseconds of
-// processor time, or bytes.
+// load is the latency and throughput of a stage. work is in CPU microseconds or bytes per second.
 type load struct {
 	delay time.Duration
 	work  uint64
@@ -46,7 +45,7 @@ type load struct {
 type link struct {
 	peer int32
 	up   bool // it is connected, and the peer's reports arrive
-	// steady says that up has not changed for as long as a figure looks back.
+	// steady means that up has been unchanged for long enough to measure the latency.
 	steady bool
 	load
 }
@@ -57,8 +56,8 @@ type report struct {
 	clientBytes     uint64 // received from clients and sent to them, in a second
 	links           []link
 	accused         []Finding
-	// sick has the nodes for which it has counted a majority's accusations itself. One end of a broken
-	// link can't do that, and believes the others.
+	// degraded lists the nodes for which the sender has itself counted a majority of suspicions. A node at one end
+	// of a broken link misses reports, and relies on these lists instead.
 	sick []Finding
 }
 
@@ -74,9 +73,9 @@ func (r *report) link(peer int32) link {
 	return link{peer: peer}
 }
 
-// encode writes the fields in their order as uvarints, durations in microseconds, and each list
-// behind its length. A later release may append fields. The report of a hundred nodes fits into a
-// packet, so it passes where larger ones do not.
+// encode writes the fields in their order as uvarints, durations in microseconds, and each list with a length
+// prefix. A later release may append fields. The report of a hundred nodes fits into a packet, so it crosses a
+// link that drops larger messages.
 func (r *report) encode() []byte {
 	var b []byte
 	put := func(numbers ...uint64) {
@@ -107,7 +106,7 @@ func bit(set bool) uint64 {
 	return 0
 }
 
-var errMalformed = errors.New("a message about a node's health does not decode")
+var errMalformed = errors.New("malformed health message")
 
 func decodeReport(b []byte) (*report, error) {
 	d := decoder{rest: b}

@@ -1,8 +1,8 @@
 package health
 
-// tally returns the running nodes that a majority of the cluster accuses, by ascending id. counted are
-// those whose accusers this node hears itself. sick also has those that a peer has counted, and is a
-// minority at most.
+// tally returns the live nodes that a majority of the cluster suspects, by ascending id. counted has those for
+// which this node has seen the majority itself. degraded adds those that a peer has counted, and never exceeds
+// a minority.
 func (s *survey) tally() (counted, sick []Finding) {
 	for _, node := range s.nodes {
 		if !s.runs(node) || len(sick) == s.minority() {

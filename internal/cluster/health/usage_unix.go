@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// ProcessUsage returns the processor time of this process, and the bytes that it has moved from and
-// to disks.
+// ProcessUsage returns the CPU time and the disk I/O bytes of this process.
 func ProcessUsage() Usage {
 	const blockBytes = 512
 	var u syscall.Rusage

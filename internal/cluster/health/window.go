@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A stage's figure is the delay that was reached in slowSeconds of the last windowSeconds.
+// A stage's latency is the delay that was reached in slowSeconds of the last windowSeconds.
 const (
 	windowSeconds = 6
 	slowSeconds   = 4
@@ -28,8 +28,8 @@ func (w *window) figure() time.Duration {
 	return sorted[windowSeconds-slowSeconds]
 }
 
-// meter turns the readings of a counter, about one a second, into its rate. It looks as far back as
-// a figure does at least, so that work which has ended still explains the delays that it has caused.
+// meter computes a rate from counter readings taken about once a second. It covers at least slowSeconds, so
+// that a burst that has ended still explains the latency it caused.
 type meter struct{ readings []reading }
 
 type reading struct {

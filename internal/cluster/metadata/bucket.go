@@ -8,9 +8,10 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// Bucket is the cluster's relation to its object store.
+// Bucket is the cluster's object storage state.
 type Bucket struct {
-	// Claimed says that a bucket has the cluster's claim. A node that finds none has a wrong URL.
+	// Claimed means that the cluster has written its ownership marker to object storage. A node that finds no
+	// marker has a wrong URL.
 	Claimed bool
 	// Restored says that the cluster has got all metadata of a backup.
 	Restored bool
@@ -24,8 +25,8 @@ func (b *Builder) Bucket() Bucket { return b.bucket }
 // PutBucket replaces Image.Bucket.
 func (b *Builder) PutBucket(to Bucket) { b.bucket, b.changed = to, true }
 
-// Origin says from which lists in a bucket a topic's partitions get their first records. It never
-// changes. Each partition knows by itself whether it has them all.
+// Origin names the segment lists in object storage from which a topic's partitions are restored. It never
+// changes. Each partition tracks its own restore progress.
 type Origin struct {
 	// Topic is the id under which the bucket has them. Foreign says that the bucket is that of
 	// --restore-from.
@@ -43,7 +44,7 @@ func (o *Origin) Has(partition int32) bool {
 	return o != nil && int(partition) < len(o.Lists) && o.Lists[partition] != ""
 }
 
-// FirstTerm returns the term with which a topic's Raft groups are founded. o may be nil.
+// FirstTerm returns the term with which a topic's Raft groups are bootstrapped. o may be nil.
 func (o *Origin) FirstTerm() uint64 {
 	if o == nil {
 		return 1

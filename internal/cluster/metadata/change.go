@@ -16,8 +16,8 @@ type Change struct {
 	// Target has the ids of the replicas that the partition will have, in order of preference. Each
 	// is in Replicas or in Adding.
 	Target []uint64
-	// Lost has the ids of those in Replicas or Adding that are damaged, or whose directory is
-	// retired. They never run again, and no change returns to them.
+	// Lost has the ids of those in Replicas or Adding that are corrupt, or whose directory is retired. They never
+	// run again, and no change returns to them.
 	Lost []uint64
 	// Number distinguishes changes with the same target. It is the index of the metadata when the
 	// change was decided. A change that gets another target also gets another number.

@@ -127,9 +127,9 @@ type Partition struct {
 	Founders []uint64
 	// Change is the current change of the replicas, or nil. See change.go.
 	Change *Change
-	// Recovery is the last time that the partition has continued without its majority.
+	// Recovery describes the partition's last recovery from a lost majority.
 	Recovery Recovery
-	// Wanted is how many replicas it had before it lost some by a recovery, until they are back.
+	// Wanted is the replication factor to restore after a recovery. It is reset once the replicas are back.
 	Wanted int32
 }
 
@@ -204,7 +204,7 @@ type Image struct {
 	// MinVersion is the oldest version of the protocol between nodes that knows all features which
 	// the cluster has used (controller.RequireVersion). Older nodes are refused. It never falls.
 	MinVersion uint32
-	// Incarnation is the one that the last recovery of the cluster has founded, 0 without any.
+	// Incarnation identifies the cluster's last disaster recovery. It is 0 if there was none.
 	Incarnation uint64
 	// Ancestors are the earlier incarnations other than 0, the oldest first. Release 0.5.0 drops them.
 	Ancestors []uint64

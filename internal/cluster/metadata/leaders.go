@@ -2,8 +2,8 @@ package metadata
 
 import "slices"
 
-// RackRank returns the place of a node's rack among the racks in which leaders should be, from 0. All
-// other racks share the place after the last.
+// RackRank returns the rank of a node's rack among the racks in which leaders should be, from 0. All other
+// racks share the rank after the last.
 func (img *Image) RackRank(racks []string, node int32) int {
 	if n := img.Nodes[node]; n != nil && n.Rack != "" && slices.Contains(racks, n.Rack) {
 		return slices.Index(racks, n.Rack)

@@ -6,21 +6,22 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 )
 
-// Director is the user who has directed a group's dead letters to a topic. They are written with
-// the permissions that this user has at that time.
+// Director is the user who configured a group's dead-letter topic. Each dead-letter write is authorized against
+// that user's current ACLs.
 type Director struct {
 	Principal auth.Principal `json:"principal"`
 	// Host is the IP address that the user came from, for ACLs that name one.
 	Host string `json:"host"`
-	// Topic is the topic for the letters. The Director does not count for another one, which a
-	// leader of release 0.4.0 may have stored since.
+	// Topic is the dead-letter topic. The Director does not count for another one, which a leader of release 0.4.0
+	// may have stored since.
 	Topic string `json:"topic"`
-	// Copier is the zero value unless the letters have copies. It stays when another user sets the topic.
+	// Copier is the zero value unless dead-letter records include a copy of the original. It stays when another
+	// user sets the topic.
 	Copier Copier `json:"copier,omitzero"`
 }
 
-// Copier is the user who has turned on the copies of the jobs in a group's dead letters. That user
-// needs Read on the jobs too, or a later Director would show them the jobs unawares.
+// Copier is the user who enabled copying the original records into a group's dead-letter records. That user
+// also needs Read on the source topics, or a later Director could expose the records to them unknowingly.
 type Copier struct {
 	Principal auth.Principal `json:"principal"`
 	Host      string         `json:"host"`
@@ -48,8 +49,8 @@ func StoredDirector(forAll map[string]string, group string) Director {
 	return d
 }
 
-// DirectorOf returns who has directed a group's dead letters to a topic, by the configs for all
-// brokers. ok is false if release 0.4.0 has stored the group's config.
+// DirectorOf returns the user who configured a group's dead-letter topic, from the cluster-wide broker configs.
+// ok is false if release 0.4.0 has stored the group's config.
 func DirectorOf(forAll map[string]string, group, topic string) (d Director, ok bool) {
 	d = StoredDirector(forAll, group)
 	if d.Principal == "" || d.Topic != topic {

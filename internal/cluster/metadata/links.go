@@ -12,8 +12,8 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 )
 
-// LinkSettings are what an operator says about a link. The source's addresses and secrets are in a
-// file on each node, so that nobody can send the secrets elsewhere through the cluster.
+// LinkSettings are the operator's settings for a cluster link. The source's addresses and secrets are in a file
+// on each node, so that nobody can send the secrets elsewhere through the cluster.
 type LinkSettings struct {
 	// Topics, Exclude and Groups are regular expressions for whole names.
 	Topics  string `json:"topics"`
@@ -36,13 +36,14 @@ type Link struct {
 	Copied []auth.ACL
 	// GroupConfigs are the source's configs as they were last copied, by group.
 	GroupConfigs map[string]map[string]string `json:",omitempty"`
-	// PassedOver has the topics that may lack results of work before the groups' copied positions, each
-	// with the reason.
+	// PassedOver has the topics that may lack the output for input records which the groups' copied offsets have
+	// already passed, each with the reason.
 	PassedOver map[string]string `json:",omitempty"`
-	// Unplaced has the groups that have a position at the source in a partition where they have none
-	// here, each with one such topic.
+	// Unplaced has the groups that have a committed offset at the source in a partition where they have none here,
+	// each with one such topic.
 	Unplaced map[string]string `json:",omitempty"`
-	// Tried lists for people, by topic, the groups that have read its mirror and keep their own positions.
+	// Tried lists for display, by topic, the groups that have read its mirror and keep their own committed
+	// offsets.
 	Tried map[string][]string `json:",omitempty"`
 }
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// OneAddress is the Kind of a listener in one-address mode. Its clients need no other node.
+// OneAddress is the Kind of a listener in single-endpoint (proxy) mode. Its clients need no other node.
 const OneAddress = "one-address"
 
 // ListenerGap is a listener whose clients can't use all nodes.

@@ -22,7 +22,7 @@ const (
 	Restoring
 )
 
-// Recovery is the last time that a partition has continued without its majority (package recovery).
+// Recovery describes a partition's last recovery from a lost majority (package recovery).
 type Recovery struct {
 	// Number counts the partition's recoveries. It is 0 if there was none.
 	Number uint64

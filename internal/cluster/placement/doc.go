@@ -1,9 +1,8 @@
-// Package placement plans where the replicas of partitions should be, and which of them should lead.
-// It has no state, reads no clock and changes nothing: the controller carries its plans out a few
-// moves at a time, and the command line shows them.
+// Package placement plans replica assignments and preferred leaders. It is stateless, reads no clock and has no
+// side effects. The controller executes its plans a few reassignments at a time, and the CLI displays them.
 //
-// The goals, the most important first. A later one never undoes an earlier one, and each move
-// brings its goal nearer, so that repeated plans come to an end:
+// These are the goals in order of priority. A later goal never undoes an earlier one, and every reassignment
+// makes progress toward its goal, so repeated planning converges:
 //
 //  1. Nodes that leave hold nothing.
 //  2. No disk is nearly full while others have space.
@@ -15,14 +14,14 @@ package placement
 
 import "fmt"
 
-// The marks of disks, in percent of their size.
+// The disk usage watermarks, in percent.
 const (
-	// FullMark is from where on partitions are moved off a disk.
+	// FullMark is the usage at which partitions start moving off a disk.
 	FullMark = 80
-	// relievedMark is where that ends.
+	// relievedMark is the usage below which they stop moving off.
 	relievedMark = 75
-	// targetMark is up to where a disk gets partitions, and evacuationMark is the same for those of
-	// a node that leaves, if no other has space.
+	// targetMark is the usage up to which a disk receives partitions. evacuationMark replaces it for the
+	// partitions of a leaving node if no other disk has space.
 	targetMark, evacuationMark = 70, 90
 )
 
@@ -32,7 +31,7 @@ type Node struct {
 	Rack string
 	// Up says that the node can be reached, and that its log does not hang.
 	Up bool
-	// Leaving says that the node is to hold nothing.
+	// Leaving means that all replicas must move off the node.
 	Leaving bool
 	// Absent says that it leaves only because it has been away for long. It may return.
 	Absent bool
@@ -66,9 +65,9 @@ type Partition struct {
 	// Abandoned are the other nodes that have a replica until that change ends: they were in an
 	// earlier target.
 	Abandoned []int32
-	// Unsound are the nodes whose replica is damaged or takes no part, during that change.
+	// Unhealthy lists the nodes whose replica is corrupt or out of service during that change.
 	Unsound []int32
-	// Stands says that the change was seen not to advance.
+	// Stalled means that the change is making no progress.
 	Stands bool
 	// Shrinks says that the partition may lose a replica to a drain if there are too few nodes.
 	Shrinks bool

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// minRate is how much more than another a node must be written, in bytes a second, for a leadership
-// to move. Less makes no difference to a node.
+// minRate is the smallest difference in write throughput between two nodes, in bytes per second, that justifies
+// a leadership transfer.
 const minRate = 1 << 20
 
 // spreadLeaders changes the order of preference of replicas, so that nodes lead equally many

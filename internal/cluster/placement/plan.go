@@ -7,8 +7,7 @@ import (
 	"slices"
 )
 
-// planner carries a plan out on paper, move by move, so that each one takes the ones before it into
-// account.
+// planner simulates a plan, move by move, so that each one takes the ones before it into account.
 type planner struct {
 	*State         // as it was
 	nodes  []*load // by id
@@ -40,7 +39,7 @@ func Stuck(s State) []string {
 	}
 }
 
-// Make returns the next moves, about so many at most. Each one for an even load takes a look at all
+// Make plans the next reassignments, up to about most of them. Each one that evens out load scans all
 // partitions.
 func Make(s State, most int) Plan {
 	p := newPlanner(s, most)
@@ -112,9 +111,9 @@ func (s *State) hangs(part *Partition) bool {
 	})
 }
 
-// Waits says whether the change of a partition's replicas is held up by a node. The previous
-// replicas and the target need a majority each. A new replica needs a node that can be reached and
-// has space. An unsound replica counts as one that can't be reached.
+// Waits says whether the change of a partition's replicas is held up by a node. The previous replicas and the
+// target need a majority each. A new replica needs a node that can be reached and has space. An unhealthy
+// replica counts as one that can't be reached.
 //
 // An earlier target may have removed a previous replica from the Raft group, which must then catch
 // up like a new one. The metadata do not show the removal. Waits assumes it in two cases: no node
@@ -210,7 +209,7 @@ func (p *planner) change(part *Partition, nodes []int32, goal Goal, format strin
 	p.plan.Moves = append(p.plan.Moves, Move{Topic: part.Topic, Index: part.Index, Nodes: nodes, Goal: goal, Why: fmt.Sprintf(format, args...), Copies: copies})
 }
 
-// crowding is the lower the more racks the nodes are in, and the more evenly.
+// crowding scores rack concentration. It is lower when the nodes are spread more evenly over more racks.
 func (p *planner) crowding(nodes []int32) (sum int) {
 	for _, a := range nodes {
 		for _, b := range nodes {
@@ -279,15 +278,17 @@ func (p *planner) empty() {
 		case to != nil:
 			p.change(part, p.leadByRest(part, with(part.Nodes, i, to.ID), i), Empty, "node %d is to hold nothing", leaving)
 		case j >= 0:
-			p.change(part, slices.Delete(slices.Clone(part.Nodes), j, j+1), Empty, "node %d is to hold nothing, and there is no other node for this replica", part.Nodes[j])
+			p.change(part, slices.Delete(slices.Clone(part.Nodes), j, j+1), Empty,
+				"node %d is to hold nothing, and there is no other node for this replica", part.Nodes[j])
 		default:
-			p.plan.Stuck = append(p.plan.Stuck, fmt.Sprintf("%s has %d replicas, and there is no other node for the one on node %d", part, len(part.Nodes), leaving))
+			p.plan.Stuck = append(p.plan.Stuck,
+				fmt.Sprintf("%s has %d replicas, and there is no other node for the one on node %d", part, len(part.Nodes), leaving))
 		}
 	}
 }
 
-// toDrop returns the place of a replica that a partition may give up without a new one, or -1. The
-// i-th comes first.
+// toDrop returns the index of a replica that a partition may give up without a new one, or -1. The i-th comes
+// first.
 func (p *planner) toDrop(part *Partition, i int) int {
 	mayDrop := func(id int32) bool { n := p.node(id); return n != nil && n.Leaving && p.mayDrop(part, n) }
 	switch {
@@ -316,12 +317,12 @@ func (p *planner) mayDrop(part *Partition, n *load) bool {
 	})
 }
 
-// drained says whether an operator has asked for a node to hold nothing.
+// drained reports whether an operator has drained the node.
 func (n *Node) drained() bool { return n.Leaving && !n.Absent }
 
-// refuge is place for a partition that must move: it takes a well filled disk if there is no other.
-// A replica that can't be reached goes to an avoided node at last, because the partition lacks it.
-// An only replica does not, because that node would have to lead.
+// evacuationTarget is like place, for a replica that must move: it falls back to a fuller disk. As a last
+// resort an unreachable replica goes to an avoided node, because the partition is under-replicated. A sole
+// replica does not, because that node would have to lead.
 func (p *planner) refuge(part *Partition, i int) *load {
 	if to := p.place(part, i, targetMark); to != nil {
 		return to
@@ -332,9 +333,9 @@ func (p *planner) refuge(part *Partition, i int) *load {
 	return p.placeAmong(part, i, evacuationMark, true)
 }
 
-// avoidFullDisk replaces a node without space in the target of a change that stands still and keeps
-// a replica on a leaving node. New replicas come first. A previous one may have to catch up too
-// (see Waits), but it stays while a new one's node is away, which is the likelier cause.
+// avoidFullDisk replaces a node without space in the target of a change that is stalled and keeps a replica on
+// a leaving node. New replicas come first. A previous one may have to catch up too (see Waits), but it stays
+// while a new one's node is away, which is the likelier cause.
 func (p *planner) avoidFullDisk(part *Partition) {
 	leaving := func(id int32) bool { n := p.node(id); return n != nil && n.Leaving }
 	if !part.Stands || p.full() || !slices.ContainsFunc(slices.Concat(part.Losing, part.Abandoned), leaving) {
@@ -362,8 +363,8 @@ func (n *load) lacksSpace(part *Partition) bool {
 	return n.Full() > evacuationMark || slices.Contains(part.Gaining, n.ID) && !n.fits(0, evacuationMark)
 }
 
-// firstToLeave returns the place of a replica on a leaving node, or -1. A node that can't be
-// reached comes first, because the partition lacks that replica already.
+// firstToLeave returns the index of a replica on a leaving node, or -1. A node that can't be reached comes
+// first, because the partition lacks that replica already.
 func (p *planner) firstToLeave(part *Partition) int {
 	first := -1
 	for i, id := range part.Nodes {
@@ -456,8 +457,7 @@ func (n *load) relieved() bool {
 	return (n.DiskSize-n.DiskFree-n.Outgoing)*100 < n.DiskSize*relievedMark
 }
 
-// slack is how much nodes may differ in something that they should have equally much of: a
-// twentieth of the average, and at least 1.
+// slack is the tolerated imbalance between nodes: 5% of the average, and at least 1.
 func (p *planner) slack(of func(*load) int) int {
 	sum, n := 0, 0
 	for _, x := range p.nodes {
@@ -475,8 +475,8 @@ func (p *planner) even() {
 	}
 }
 
-// maxPairs is between how many pairs of nodes a plan looks for a move, which takes a look at all
-// partitions. Racks may forbid most of them.
+// maxPairs limits the node pairs that a plan tries, because each try scans all partitions. Rack constraints may
+// rule out most pairs.
 const maxPairs = 32
 
 func (p *planner) evenOnce(slack int) bool {
@@ -507,8 +507,8 @@ func (p *planner) evenOnce(slack int) bool {
 	return false
 }
 
-// toEven returns the partition to move from one node to another: one of a topic that the first has
-// more of, rather a follower, and rather a small one.
+// toEven returns the partition to move from one node to another: one of a topic that the first has more of,
+// preferring followers and then small replicas.
 func (p *planner) toEven(from, to *load) (best *Partition) {
 	var bestKey [3]int
 	for k := range p.parts {

@@ -261,7 +261,8 @@ func TestRandomClustersSettle(t *testing.T) {
 			if u := slices.Clone(part.Nodes); len(slices.Compact(slices.Sorted(slices.Values(u)))) != len(u) {
 				t.Errorf("seed %d: %s has two replicas on a node: %v", seed, &part, part.Nodes)
 			}
-			if left := slices.ContainsFunc(before[k].Nodes, func(id int32) bool { return s.node(id).Leaving }); !left && p.crowding(part.Nodes) > p.crowding(before[k].Nodes) {
+			if left := slices.ContainsFunc(before[k].Nodes, func(id int32) bool { return s.node(id).Leaving }); !left &&
+				p.crowding(part.Nodes) > p.crowding(before[k].Nodes) {
 				t.Errorf("seed %d: %s is in fewer racks", seed, &part)
 			}
 		}
@@ -272,7 +273,8 @@ func TestExplanationNamesEveryNode(t *testing.T) {
 	s := State{Nodes: up(1, 2, 3, 4), Partitions: topic("t", 4, 2, 1, 2, 3)}
 	s.Nodes[2].Leaving, s.Nodes[3].Up = true, false
 	lines := strings.Join(Explain(s, "t", 0), "\n")
-	for _, want := range []string{"node 1 holds it, and should lead it", "node 2 holds it", "node 3 does not", "is to hold nothing", "node 4 does not", "can't be reached"} {
+	for _, want := range []string{"node 1 holds it, and should lead it", "node 2 holds it", "node 3 does not",
+		"is to hold nothing", "node 4 does not", "can't be reached"} {
 		if !strings.Contains(lines, want) {
 			t.Errorf("no %q in:\n%s", want, lines)
 		}

@@ -49,7 +49,8 @@ func TestNodeThatIsCutOffAnswersNothing(t *testing.T) {
 		return func(err error) { asked[what] = err }
 	}
 	joined, synced, beat := answer("join"), answer("sync"), answer("heartbeat")
-	c.Join(JoinRequest{Group: "g", Member: "m", SessionTimeout: 10_000, ProtocolType: "consumer", Protocols: []Protocol{{"range", nil}}}, func(_ JoinResult, err error) { joined(err) })
+	c.Join(JoinRequest{Group: "g", Member: "m", SessionTimeout: 10_000, ProtocolType: "consumer",
+		Protocols: []Protocol{{"range", nil}}}, func(_ JoinResult, err error) { joined(err) })
 	c.Sync(SyncRequest{Group: "g", Member: "m"}, func(_ SyncResult, err error) { synced(err) })
 	c.Heartbeat(HeartbeatRequest{Group: "g", Member: "m"}, beat)
 	left, described, deleted, listed := answer("leave"), answer("describe"), answer("delete"), answer("list")

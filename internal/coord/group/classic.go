@@ -107,8 +107,8 @@ type member struct {
 	// awaited: it has only an id so far, and a rebalance waits until it joins with it.
 	awaited bool
 	removed bool // see classicGroup.updateOrder
-	// told is the member's last epoch from when this group was a consumer group; 0: none. It is
-	// valid until the next generation begins.
+	// consumerEpoch is the member's last epoch before a downgrade to the classic protocol, or 0. It
+	// remains valid until the next generation begins.
 	told int32
 	last []byte // the assignment of the previous generation, until the leader sends a new one
 
@@ -276,7 +276,7 @@ func (m *member) sameProtocols(protocols []Protocol) bool {
 }
 
 // isCurrent reports whether a generation that a member sends is the current one, or the epoch that
-// the member still has (told).
+// the member still has (consumerEpoch).
 func (c *classicGroup) isCurrent(m *member, generation int32) bool {
 	return generation == c.generation || m.told > 0 && generation == m.told
 }
@@ -301,7 +301,7 @@ func (c *classicGroup) find(id string, instance *string) (*member, error) {
 }
 
 // readSubscriptions reads the topics that consumers subscribe to from their metadata. They stay
-// unknown if they are many and take more than room bytes, which only keeps offsets for longer.
+// unknown if they are many and take more than budget bytes, which only keeps offsets for longer.
 func (c *classicGroup) readSubscriptions(room int) {
 	room = max(room+subscribedSize(c.subscribed), memberBytes*len(c.members))
 	c.setSubscribed(nil)

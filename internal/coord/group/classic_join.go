@@ -252,7 +252,7 @@ func (s *shard) dropPendingID(c *classicGroup, id string) bool {
 	return true
 }
 
-// stopAwaiting says that no rebalance waits for a member that has only an id.
+// stopAwaiting stops rebalances from waiting for a pending member, which has an id but has not joined.
 func (c *classicGroup) stopAwaiting(m *member) {
 	if m.awaited {
 		m.awaited = false

@@ -249,7 +249,7 @@ func (s *shard) pendingIDDue(g *group, m *member) {
 	s.discardUnused(g)
 }
 
-// expel removes a member and begins a rebalance.
+// evict removes a member and begins a rebalance.
 func (s *shard) expel(g *group, m *member, err error) {
 	s.removeMember(g, m, err)
 	g.classic.updateOrder()

@@ -15,9 +15,9 @@ type Committed struct {
 }
 
 // Committed returns the offsets of the groups that this node coordinates, by group, topic and
-// partition. It returns those of whole groups, as long as they are no more than most altogether,
-// and how many groups it has left out. Partitions of __consumer_offsets that are still loading are
-// missing.
+// partition. The parameter most caps the number of offsets. A group is included whole or not at all,
+// and the second result counts the omitted groups. Partitions of __consumer_offsets that are still
+// loading are skipped.
 func (c *Coordinator) Committed(most int) (all []Committed, left int) {
 	c.EachServing(func(st coord.State) {
 		for _, g := range st.(*shard).sorted() {

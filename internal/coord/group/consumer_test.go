@@ -50,7 +50,8 @@ func joining(member string, topics ...string) consumer.Heartbeat {
 // staying returns the heartbeat of a member that stays in the group, with the partitions that the
 // member has.
 func staying(member string, a ConsumerAnswer) consumer.Heartbeat {
-	return consumer.Heartbeat{Version: 1, Group: "g", Member: member, ClientID: "client", Epoch: a.Epoch, RebalanceTimeout: -1, Owned: a.Assignment, HasOwned: true}
+	return consumer.Heartbeat{Version: 1, Group: "g", Member: member, ClientID: "client", Epoch: a.Epoch,
+		RebalanceTimeout: -1, Owned: a.Assignment, HasOwned: true}
 }
 
 func leaving(member string) consumer.Heartbeat {
@@ -237,7 +238,8 @@ func TestEmptyGroupsChangeTheirType(t *testing.T) {
 	w, _ := newConsumerWorld(t, 2, map[string]int{"t": 1})
 	commit := func(generation int32, member string) {
 		t.Helper()
-		if each := w.commit(CommitRequest{Generation: generation, Member: member, Version: 9, Partitions: at("t", 0, int64(generation)+2)}).ok(); each[0] != nil {
+		if each := w.commit(CommitRequest{Generation: generation, Member: member, Version: 9, Partitions: at("t", 0,
+			int64(generation)+2)}).ok(); each[0] != nil {
 			t.Fatal(each[0])
 		}
 	}

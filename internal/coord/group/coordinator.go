@@ -106,7 +106,8 @@ type Config struct {
 	// Read calls done once Image includes every change committed before the call, or with an error.
 	// nil: Image is always up to date.
 	Read func(done func(error))
-	// HidesTopics says whether some members may not know of all topics. nil: they may.
+	// HidesTopics reports whether ACLs may hide topics from some members. If it is nil, none are
+	// hidden.
 	HidesTopics func() bool
 	// Join asks the coordinator of a transactional id whether a partition of __consumer_offsets
 	// belongs to the producer's transaction. done is called once, on any goroutine, with the number
@@ -208,9 +209,9 @@ func askError(c *Coordinator, group string, age time.Duration, done func(error),
 	})
 }
 
-// heartbeatAge is by how much the answer to a heartbeat may be out of date. If a coordinator is cut
-// off, its members notice this before another coordinator can end their sessions, which last at
-// least MinSessionTimeout.
+// heartbeatAge is the maximum staleness of a heartbeat response. Members of a network-partitioned
+// coordinator thus notice the failure before a new coordinator can expire their sessions, which last
+// at least MinSessionTimeout.
 func (c *Coordinator) heartbeatAge() time.Duration { return c.cfg.Settings.MinSessionTimeout / 2 }
 
 // DropTopics deletes the offsets of deleted topics, which are given by id with their names. Offsets

@@ -1,15 +1,14 @@
-// Package group is the coordinator of consumer groups: their members, generations and committed
-// offsets.
+// Package group implements the group coordinator, which manages group membership, rebalances and
+// committed offsets.
 //
 // A group belongs to one partition of __consumer_offsets, and the node that leads this partition
 // coordinates the group. Package coord loads the partition, calls the group's shard for each
 // request, and drops the shard when the leadership ends.
 //
-// State that a new coordinator must know is written to the partition in Kafka's record formats, and
-// clients are answered once it is committed. This is true for committed offsets and for a group's
-// generations. A generation is written twice: when all members have joined, and when their
-// assignment is known. Kafka writes it only the second time, and there a new coordinator can give
-// the same generation to other members.
+// Committed offsets and group generations must survive a coordinator failover. They are written to the
+// partition in Kafka's record formats, and clients get their response once the write commits. A
+// generation is written twice: when all members have joined, and when the assignment is known. Kafka
+// writes it only the second time, so its next coordinator can reuse a generation for other members.
 //
 // A shard has no goroutine and never blocks. It runs when it is called, when a write completes and
 // when a timer is due. A join or a sync that must wait is kept as a callback. Methods of shard are

@@ -96,7 +96,8 @@ func (r *replica) EndTransaction(term uint64, e partition.Ending, done func(int6
 			return nil, nil
 		}
 		p.epoch, p.open, p.ended = max(p.epoch, e.Epoch), false, e.Number
-		m := record.Marker{ProducerID: e.ProducerID, ProducerEpoch: e.Epoch, Commit: e.Commit, CoordinatorEpoch: e.CoordinatorEpoch, Number: e.Number, First: -1}
+		m := record.Marker{ProducerID: e.ProducerID, ProducerEpoch: e.Epoch, Commit: e.Commit,
+			CoordinatorEpoch: e.CoordinatorEpoch, Number: e.Number, First: -1}
 		return m.Batch(0)
 	})
 }

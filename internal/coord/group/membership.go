@@ -60,7 +60,8 @@ type operation struct {
 	// change has at most one operation per member: the next operation must see the result of this
 	// one's assigned function.
 	member string
-	// alone: no later operation joins the change, so that then finds the group as run has left it.
+	// alone keeps later operations out of the change, so that the callback then sees the group as run
+	// left it.
 	alone bool
 	// run reads or changes the group. An error is the client's answer. It does not undo run's
 	// additions to the change: either run has undone them itself (Change.Try), or they are to be
@@ -83,7 +84,7 @@ func newMembership(s *shard, g *group, p protocol) membership {
 // inUse reports whether the group has members, or operations that are not finished.
 func (m *membership) inUse() bool { return m.protocol.size() > 0 || m.writing || len(m.queue) > 0 }
 
-// crowded reports whether further requests of clients must be refused, because too many wait.
+// queueFull reports whether new client requests must be rejected because too many are queued.
 func (m *membership) crowded() bool { return len(m.queue) >= m.s.coordinator.cfg.Limits.MemberIDs }
 
 // enqueue adds an operation to the queue. It runs at once if no change is being written.

@@ -136,9 +136,9 @@ func (c *Coordinator) Memory() int64 { return c.usedBytes.Load() }
 // limit.
 func (c *Coordinator) freeMemory() int { return int(max(c.cfg.Limits.Bytes-c.usedBytes.Load(), 0)) }
 
-// reserveMemory is freeMemory for the members and offsets that groups have already. They may fill
-// twice the limit. Subscriptions and assignments grow in a rebalance, and a refusal ends an
-// application.
+// reserveMemory is like freeMemory, but for existing members and offsets, which may use twice the
+// limit. Subscriptions and assignments grow during a rebalance, and rejecting them would terminate a
+// running application.
 func (c *Coordinator) reserveMemory() int {
 	limit := min(c.cfg.Limits.Bytes, math.MaxInt/2)
 	return int(max(2*limit-c.usedBytes.Load(), 0))

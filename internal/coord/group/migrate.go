@@ -176,8 +176,8 @@ func (s *shard) downgrade(g *group) {
 	}, done: func(error) {}})
 }
 
-// beginAnew has operations that waited in the queue of a consumer group handled again from the
-// beginning, because the group is a classic one now.
+// restartOps restarts the operations that were queued on a consumer group, after the group has become
+// a classic group.
 func (s *shard) beginAnew(waiting []operation) {
 	for _, op := range waiting {
 		s.Reply(func() { op.done(errNowClassic) })

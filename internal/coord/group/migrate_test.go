@@ -125,7 +125,8 @@ func TestClassicGroupIsUpgradedAndDowngradedWithLiveMembers(t *testing.T) {
 			if each[0] != nil {
 				t.Error(each[0])
 			}
-			if _, err := w.commit(CommitRequest{Generation: gen[ids[0]] - 1, Member: ids[0], Version: 8, Partitions: at("t", 0, 7)}).get(); !errors.Is(err, ErrIllegalGeneration) {
+			if _, err := w.commit(CommitRequest{Generation: gen[ids[0]] - 1, Member: ids[0], Version: 8,
+				Partitions: at("t", 0, 7)}).get(); !errors.Is(err, ErrIllegalGeneration) {
 				t.Errorf("a commit of an old generation: %v", err)
 			}
 			// The last member by the consumer protocol leaves. The group is a classic group again,
@@ -200,8 +201,10 @@ func TestClassicMemberJoinsAConsumerGroup(t *testing.T) {
 		"a sync of another":          {w.sync(SyncRequest{Group: "g", Generation: gen - 1, Member: id}).err, ErrIllegalGeneration},
 		"a sync of another protocol": {w.sync(SyncRequest{Group: "g", Generation: gen, Member: id, Protocol: ptr("x")}).err, ErrInconsistentProtocol},
 		"an odd type":                {w.join(request("", func(r *JoinRequest) { r.ProtocolType = "connect" })).err, ErrInconsistentProtocol},
-		"unreadable":                 {w.join(request("", func(r *JoinRequest) { r.Protocols = []Protocol{{"range", []byte{1}}} })).err, ErrInconsistentProtocol},
-		"nothing in common":          {w.join(request("", func(r *JoinRequest) { r.Protocols[0] = Protocol{"x", subscribes("", nil, "t").Protocols[0].Metadata} })).err, ErrInconsistentProtocol},
+		"unreadable": {w.join(request("",
+			func(r *JoinRequest) { r.Protocols = []Protocol{{"range", []byte{1}}} })).err, ErrInconsistentProtocol},
+		"nothing in common": {w.join(request("",
+			func(r *JoinRequest) { r.Protocols[0] = Protocol{"x", subscribes("", nil, "t").Protocols[0].Metadata} })).err, ErrInconsistentProtocol},
 	} {
 		if !errors.Is(c.got, c.want) {
 			t.Errorf("%s: %v, want %v", name, c.got, c.want)
@@ -520,7 +523,8 @@ func TestUpgradeWaitsForWhatACooperativeMemberIsAboutToGiveBack(t *testing.T) {
 	}
 	generation := joins[0].ok().Generation
 	leader := slices.IndexFunc(joins, func(j *call[JoinResult]) bool { r := j.ok(); return r.Leader == r.Member })
-	w.sync(SyncRequest{Group: "g", Member: ids[leader], Generation: generation, Assignments: []Assignment{{ids[0], assignment(0)}, {ids[1], assignment(2, 3)}}}).ok()
+	w.sync(SyncRequest{Group: "g", Member: ids[leader], Generation: generation,
+		Assignments: []Assignment{{ids[0], assignment(0)}, {ids[1], assignment(2, 3)}}}).ok()
 
 	n := w.consume(joining("new", "t")).ok()
 	for range 5 {

@@ -11,9 +11,10 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// A link copies offsets for its mirrors until the group uses them here. So a client's commit is
-// marked with the mirror's round, and the link leaves marked offsets alone. A topic that becomes a
-// mirror again has a new round, in which the earlier marks do not count.
+// A cluster link syncs a group's offsets for mirror topics until the group commits its own in this
+// cluster. A client's commit is therefore tagged with the mirror's round, which counts how often the
+// topic has become a mirror, and the link never overwrites a tagged offset. Tags from earlier rounds
+// are ignored.
 
 // tagRound is the tagged field of an offset's record that has offset.round.
 const tagRound = 10_000
@@ -36,8 +37,9 @@ type Copied struct {
 	Version int64
 }
 
-// Copy commits the offsets that have changed, except those that the group uses here. done gets the
-// topic of each of those that differs. After an error the caller tries again.
+// Copy commits the source offsets that have changed, except where the group uses its own in this
+// cluster. done receives the topic of each skipped offset that differs from the source's. The caller
+// retries after an error.
 func Copy(c *Coordinator, id string, offsets []Copied, done func(kept []string, err error)) {
 	var kept []string
 	askError(c, id, 0, func(err error) {
@@ -74,8 +76,8 @@ func Copy(c *Coordinator, id string, offsets []Copied, done func(kept []string, 
 	})
 }
 
-// commitForLink writes unmarked offsets, unless a write under way would be replaced unseen. done is
-// called without the lock.
+// commitForLink writes offsets without a round tag, unless that would overwrite an in-flight write.
+// done is called without the lock.
 func (g *group) commitForLink(s *shard, offsets []CommitPartition, done func(error)) {
 	written, err := g.beingWritten(), error(ErrNotAvailable)
 	busy := slices.ContainsFunc(offsets, func(o CommitPartition) bool {

@@ -67,7 +67,8 @@ type model struct {
 }
 
 func runModel(t *testing.T, seed uint64) {
-	m := &model{world: newWorld(t, 3), rnd: rand.New(rand.NewPCG(seed, 1)), rosters: map[int32]string{}, committed: map[int32]int64{}, attempted: map[int32]int64{}}
+	m := &model{world: newWorld(t, 3), rnd: rand.New(rand.NewPCG(seed, 1)), rosters: map[int32]string{},
+		committed: map[int32]int64{}, attempted: map[int32]int64{}}
 	for i := range 3 {
 		a := &actor{generation: -1}
 		if i == 0 {

@@ -166,7 +166,7 @@ func (s *shard) newCommitWrite(partitions []CommitPartition, retentionMs int64, 
 		o := &offset{offset: p.Offset, leaderEpoch: p.LeaderEpoch, metadata: p.Metadata, committed: now, expires: expires, topic: p.TopicID}
 		if m := s.coordinator.cfg.mirror(p.Topic); m != nil && !p.copied {
 			if o.round = m.Round; m.ReadOnly() {
-				o.expires = -1 // A record with that time has no room for the round.
+				o.expires = -1 // The record version with an expiry time has no field for the round.
 			}
 		}
 		if o.topic == (uuid.UUID{}) {

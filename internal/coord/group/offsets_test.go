@@ -218,7 +218,8 @@ func TestDeleteOffsets(t *testing.T) {
 	w.deleteOffsets(record.TopicPartition{Topic: "t", Partition: 0}).is(ErrGroupNotFound)
 	w.commit(outside(append(append(at("t", 0, 1), at("u", 0, 1)...), at("v", 0, 1)...))).ok()
 	w.stable(1, subscribing("u"))
-	each := w.deleteOffsets(record.TopicPartition{Topic: "t", Partition: 0}, record.TopicPartition{Topic: "u", Partition: 0}, record.TopicPartition{Topic: "none", Partition: 0}).ok()
+	each := w.deleteOffsets(record.TopicPartition{Topic: "t", Partition: 0}, record.TopicPartition{Topic: "u",
+		Partition: 0}, record.TopicPartition{Topic: "none", Partition: 0}).ok()
 	if each[0] != nil || !errors.Is(each[1], ErrSubscribed) || each[2] != nil {
 		t.Errorf("%v", each)
 	}

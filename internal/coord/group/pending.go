@@ -7,10 +7,9 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// pendingOffsets are the offsets of a group that transactions commit which have not ended yet. They
-// become the group's offsets with the marker that commits the transaction. The offset of its record
-// decides which of two commits is the later one, and not that of the marker: so compaction, which
-// keeps the last record of a partition, changes nothing.
+// pendingOffsets are a group's offset commits in open transactions. They take effect with the
+// transaction's commit marker. Commits are ordered by the log offset of their records, not of their
+// markers, so compaction, which keeps the last record for each partition, does not change the result.
 type pendingOffsets struct {
 	byPartition map[record.TopicPartition][]pendingOffset
 	count       int
@@ -78,9 +77,9 @@ type transaction struct {
 	// number is the transaction's, 0 if it was written before the shard was loaded.
 	number     int64
 	unanswered int // commits that wait for the transaction's coordinator or for the log
-	// The producer's commits have turns in the order in which they came. came is the last turn,
-	// and written is that of the last commit that was given to the log. marked is the last turn
-	// before the producer's last marker.
+	// The producer's commits are numbered in order of arrival. lastReceived is the latest sequence
+	// number, written is that of the last commit passed to the log, and marked is the last one before
+	// the producer's latest marker.
 	came, written, marked int64
 	// epoch is that of the producer's last marker, 0 if no commit has waited across one.
 	epoch int16
@@ -105,8 +104,9 @@ func (s *shard) transaction(producer int64) *transaction {
 	return t
 }
 
-// beginCommit returns the turn of a commit that has just come. The caller calls answered at its
-// end, with the shard's lock held. answered calls idle if no other commit is unanswered.
+// beginCommit returns the sequence number of a newly received commit. When the commit completes, the
+// caller calls answered with the shard's lock held. answered calls idle if no other commit is in
+// flight.
 func (t *transaction) beginCommit(idle func()) (turn int64, answered func()) {
 	t.came++
 	t.unanswered++

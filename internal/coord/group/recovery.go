@@ -17,8 +17,8 @@ type End struct {
 	Offset    int64
 }
 
-// Lower lowers the offsets of the groups in a partition of Topic to ends. done gets nil once no
-// offset is beyond them. Otherwise it gets what they wait for, and the caller calls Lower again.
+// Lower clamps the committed offsets in one partition of Topic to ends. done receives nil once no
+// offset exceeds its end. Otherwise the error says what is still pending, and the caller retries.
 //
 // A share group's offsets are in the log of the shortened partition, and so are never beyond its
 // end. But its whole state there may be lost, and Lower creates that again.
@@ -66,7 +66,7 @@ func (o *outcomes) ended(err error) {
 	}
 }
 
-// lower writes the offsets again that are beyond their limits. done is called with the lock.
+// lower rewrites the offsets that exceed their limits. done is called with the lock held.
 func (g *group) lower(s *shard, limits map[record.TopicPartition]int64, done func(error)) {
 	if s.unloaded || s.groups[g.id] != g || g.deleting {
 		done(ErrNotAvailable)
@@ -88,7 +88,8 @@ func (g *group) lower(s *shard, limits map[record.TopicPartition]int64, done fun
 			o := *old
 			o.offset, o.leaderEpoch = end, -1
 			partitions, lowered, records = append(partitions, tp), append(lowered, &o), append(records, offsetRecord(g.id, tp, &o))
-			s.log.Warn("lowering an offset to the end of a recovered partition", "group", g.id, "of", fmt.Sprint(tp.Topic, "-", tp.Partition), "from", old.offset, "to", end)
+			s.log.Warn("lowering an offset to the end of a recovered partition", "group", g.id, "of",
+				fmt.Sprint(tp.Topic, "-", tp.Partition), "from", old.offset, "to", end)
 		}
 	}
 	if len(records) == 0 {
@@ -135,7 +136,7 @@ func (c *Config) recovering(topic string, index int32) bool {
 	return c.Image != nil && c.Image().Recovering(topic, index)
 }
 
-// cameBackAt returns when the shard's partition was last restored or recovered, in ms since 1970, or 0.
+// recoveredAt returns when the shard's partition was last restored or recovered, in ms since 1970, or 0.
 // While that is under way, it returns now.
 func (s *shard) cameBackAt(now int64) int64 {
 	if s.coordinator.cfg.Image == nil {

@@ -89,7 +89,7 @@ func (s *shard) findOrCreate(id string) (*group, error) {
 		return g, err
 	}
 	if len(s.groups) >= s.coordinator.cfg.Limits.GroupsPerShard {
-		s.log.Warn("no further group: the partition has reached its limit", "group", id, "groups", len(s.groups))
+		s.log.Warn("can't create a group: the coordinator's partition has reached its group limit", "group", id, "groups", len(s.groups))
 		return nil, ErrNotAvailable
 	}
 	if s.coordinator.freeMemory() < groupBytes {

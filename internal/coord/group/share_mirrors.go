@@ -10,7 +10,7 @@ import (
 	delivery "github.com/chronik-go/chronik/internal/partition/share"
 )
 
-// CopiedStarts are a share group's starts in one topic, which a link has read at its source.
+// CopiedStarts are a share group's start offsets in one topic, as read from a link's source.
 type CopiedStarts struct {
 	Topic   string
 	TopicID consumer.TopicID
@@ -18,11 +18,11 @@ type CopiedStarts struct {
 	Version int64
 	// Changes are of the kind Reset.
 	Changes []ShareChange
-	// Older is the share.Topic.Older for the partitions that get no start.
+	// Older is the share.Topic.Older for the partitions that get no start offset.
 	Older int32
 }
 
-// Set adds the start of a partition, and the records after it that are done.
+// Set adds a partition's start offset, and the finished records after it.
 func (c *CopiedStarts) Set(index int32, start int64, finished delivery.Finished) {
 	at := consumer.Partition{Topic: c.TopicID, Index: index}
 	c.Changes = append(c.Changes, ShareChange{Partition: at, Kind: delivery.Reset, Start: start, Finished: finished})

@@ -92,7 +92,7 @@ func (sg *shareGroup) prepare(topics []share.Topic, done func(error)) {
 			each = each[n:]
 		}
 		if failure != nil && sg.pause < mostPause && 2*sg.pause >= mostPause {
-			s.log.Warn("the state of a share group can't be created or removed; trying on", "group", sg.g.id, "error", failure)
+			s.log.Warn("failed to create or remove share group state; retrying", "group", sg.g.id, "error", failure)
 		}
 		sg.pause = min(max(2*sg.pause, leastPause), mostPause)
 		s.SetTimer(&sg.retry, s.coordinator.Now()+sg.pause) // The write may fail too.

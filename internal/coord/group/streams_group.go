@@ -202,7 +202,7 @@ func (sg *streamsGroup) settle(ch *consumer.Change, assigns bool) {
 func (sg *streamsGroup) late(se *session) bool {
 	_, must := sg.state.Revoking(se.id)
 	if must {
-		sg.s.log.Info("a member has not given its tasks back in time", "group", sg.g.id, "member", se.id, "epoch", sg.epoch(se.id))
+		sg.s.log.Info("a member did not revoke its tasks within the rebalance timeout", "group", sg.g.id, "member", se.id, "epoch", sg.epoch(se.id))
 	}
 	return must
 }

@@ -29,7 +29,8 @@ func TestNewStreamsGroupsLeaveTheReserveToRunningApplications(t *testing.T) {
 	}
 	w.commit(CommitRequest{Generation: -1, Partitions: offsets}).ok()
 	transact := func(producer int64) error {
-		_, err := w.commitTransactional(TxnCommitRequest{Group: "g", Generation: -1, TransactionalID: "x", ProducerID: producer, Version: 5, Partitions: offsets}).get()
+		_, err := w.commitTransactional(TxnCommitRequest{Group: "g", Generation: -1, TransactionalID: "x",
+			ProducerID: producer, Version: 5, Partitions: offsets}).get()
 		return err
 	}
 	if err := transact(1); err != nil {

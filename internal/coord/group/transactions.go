@@ -144,7 +144,7 @@ func (c *classicGroup) checkTransactional(req *TxnCommitRequest) error {
 // done. number is that of the transaction to which the coordinator has assigned the commit. turn
 // is the result of beginCommit.
 func (s *shard) writePending(req *TxnCommitRequest, number, turn int64, done func([]error, error)) error {
-	// The coordinator's answer may have been on its way for long. The partition refuses a commit
+	// The transaction coordinator's response may have been delayed. The partition rejects a commit
 	// whose transaction has ended, unless the next one has begun there with the same epoch.
 	t := s.transaction(req.ProducerID)
 	if req.Epoch < t.epoch {
@@ -157,8 +157,8 @@ func (s *shard) writePending(req *TxnCommitRequest, number, turn int64, done fun
 		return fmt.Errorf("%w: the transaction of producer %d to which the commit belongs has ended", partition.ErrTransaction, req.ProducerID)
 	}
 	if turn < t.written {
-		// The producer has probably repeated this commit and gone on. Written now, the commit would
-		// take offsets back. A client that still waits for it tries again.
+		// The producer has probably retried this commit and moved on, so writing it now would rewind
+		// the offsets. A client that still waits for it retries.
 		return ErrLoading
 	}
 	g, err := s.findOrCreate(req.Group)

@@ -40,7 +40,8 @@ func TestGroupsAgreeWithTheLogAboutTransactions(t *testing.T) {
 			t.Fatalf("seed %d", seed)
 		}
 	}
-	for _, what := range []string{"committed", "aborted", "stable", "unstable", "late answer", "refused", "repeated marker", "removed by compaction", "unknown", "expired", "topic created again"} {
+	for _, what := range []string{"committed", "aborted", "stable", "unstable", "late answer", "refused",
+		"repeated marker", "removed by compaction", "unknown", "expired", "topic created again"} {
 		if seen[what] == 0 {
 			t.Errorf("no run had this: %s", what)
 		}
@@ -203,7 +204,8 @@ func (m *txnModel) earlierRelease() {
 	if m.rnd.IntN(2) == 0 {
 		o.expires = o.committed + m.rnd.Int64N(1e9)
 	}
-	m.log.commit(batchOf(m.t, 0, offsetRecord(txnModelGroups[m.rnd.IntN(2)], record.TopicPartition{Topic: "t", Partition: int32(m.rnd.IntN(txnModelPartitions))}, o)))
+	m.log.commit(batchOf(m.t, 0, offsetRecord(txnModelGroups[m.rnd.IntN(2)], record.TopicPartition{Topic: "t",
+		Partition: int32(m.rnd.IntN(txnModelPartitions))}, o)))
 	m.move((m.log.leader + 1) % 3)
 }
 
@@ -331,10 +333,12 @@ func (m *txnModel) others() {
 		if m.rnd.IntN(3) == 0 {
 			retention = m.rnd.Int64N(2e9)
 		}
-		m.lead().Commit(CommitRequest{Group: group, Generation: -1, RetentionMs: retention, Partitions: parts}, func(each []error, err error) { m.answered(parts, each, err) })
+		m.lead().Commit(CommitRequest{Group: group, Generation: -1, RetentionMs: retention, Partitions: parts},
+			func(each []error, err error) { m.answered(parts, each, err) })
 	case 2:
 		m.deleting++
-		m.lead().DeleteOffsets(group, []record.TopicPartition{{Topic: "t", Partition: int32(m.rnd.IntN(txnModelPartitions))}}, func([]error, error) { m.deleting-- })
+		m.lead().DeleteOffsets(group, []record.TopicPartition{{Topic: "t",
+			Partition: int32(m.rnd.IntN(txnModelPartitions))}}, func([]error, error) { m.deleting-- })
 	case 3:
 		if m.rnd.IntN(4) == 0 {
 			m.deleting++
@@ -443,7 +447,8 @@ func (m *txnModel) check() {
 			}
 			for _, stable := range []bool{true, false} {
 				c := &call[[]FetchedOffset]{t: m.t, what: "fetch"}
-				m.lead().Fetch(FetchRequest{Group: group, Epoch: -1, Partitions: []record.TopicPartition{{Topic: "t", Partition: p}}, RequireStable: stable}, c.done)
+				m.lead().Fetch(FetchRequest{Group: group, Epoch: -1, Partitions: []record.TopicPartition{{Topic: "t",
+					Partition: p}}, RequireStable: stable}, c.done)
 				if !c.ended || c.err != nil {
 					continue
 				}
@@ -517,7 +522,8 @@ func (m *txnModel) compact() {
 			continue
 		}
 		n := record.NewBuilder()
-		n.BaseOffset, n.LeaderEpoch, n.ProducerID, n.ProducerEpoch, n.Transactional = h.BaseOffset, h.LeaderEpoch, h.ProducerID, h.ProducerEpoch, h.IsTransactional()
+		n.BaseOffset, n.LeaderEpoch, n.ProducerID, n.ProducerEpoch, n.Transactional = h.BaseOffset, h.LeaderEpoch,
+			h.ProducerID, h.ProducerEpoch, h.IsTransactional()
 		each(b, func(j int, r record.Record) {
 			if commits[i] && last[string(r.Key)] == (at{i, j}) && (r.Value != nil || m.rnd.IntN(2) == 0) {
 				n.AddAt(r.OffsetDelta, r.Timestamp, r.Key, r.Value)

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Commits follows the log of a partition of Topic, and knows the transactions whose commit is
-// decided while their markers may be missing. It has their producers by the records' keys.
+// Commits replays a partition of Topic to find the transactions that are committed but may still lack
+// markers. It maps record keys to their producers.
 type Commits map[string]int64
 
 // Replay takes the next record of the log. Like a coordinator, it skips one that it can't read.

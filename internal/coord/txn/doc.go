@@ -1,5 +1,5 @@
-// Package txn is the coordinator of transactions: which producer has a transactional id, which
-// partitions belong to its ongoing transaction, and how that ends.
+// Package txn implements the transaction coordinator. For each transactional id it tracks the
+// producer, the partitions in the ongoing transaction, and the decision to commit or abort.
 //
 // A transactional id belongs to one partition of __transaction_state, and the node that leads this
 // partition coordinates it. Package coord loads the partition, calls the id's shard for each
@@ -13,15 +13,15 @@
 //	       │                        └─ PrepareAbort ── CompleteAbort ──┤
 //	       └───────────────────────────────────────────────────────────┘
 //
-// The decision of a Prepare state never changes. The coordinator then sends a marker to every
-// partition of the transaction, again and again until each has it, and a new coordinator goes on
-// with that. A partition takes each marker once, however often it comes (package partition).
+// The decision in a Prepare state is final. The coordinator then sends a marker to every partition in
+// the transaction and retries until each has it. After a failover, the new coordinator resumes this.
+// Partitions deduplicate markers (package partition).
 //
-// A producer is fenced by its epoch, which every new instance raises. The timeout of a transaction
-// raises it too, but then the producer can go on: it aborts (version 2), or asks for its new epoch
-// (InitProducerId with the old one). Producers of transaction version 2 (KIP-890) get a new epoch
-// with the end of each transaction.
+// Each new producer instance bumps the epoch, which fences the previous instance. A transaction
+// timeout also bumps it, but the producer can recover: it aborts (version 2), or calls InitProducerId
+// with its old epoch. With transaction version 2 (KIP-890), the epoch is bumped at the end of every
+// transaction.
 //
-// While a transaction ends, the next request of its producer waits, for holdTime at most. Kafka
-// refuses it, and clients then sleep, or fail for good.
+// While a transaction is completing, its producer's next request is held for up to holdTime. Kafka
+// rejects such a request, which makes clients back off or fail permanently.
 package txn

@@ -8,17 +8,17 @@ type EndRequest struct {
 	ProducerID int64
 	Epoch      int16
 	Commit     bool
-	// Raises says that the producer gets a new epoch with the end (transaction version 2, KIP-890).
-	// It may then abort although there is nothing to abort, to be sure that nothing of it comes
-	// later.
+	// Raises requests an epoch bump at the end of the transaction (transaction version 2, KIP-890).
+	// The producer may then abort even without an ongoing transaction, to fence its own delayed
+	// requests.
 	Raises bool
-	// NewProducerID was never used. It is needed if the answer is ErrNeedsProducerID without it; -1
-	// if there is none.
+	// NewProducerID is an unused producer id, or -1. If End needs one and has none, it fails with
+	// ErrNeedsProducerID.
 	NewProducerID int64
 }
 
-// End decides how a transaction ends. The answer comes once that is in the log, with the producer
-// id and the epoch with which the producer goes on. The markers follow.
+// End commits or aborts a transaction. It responds with the producer's next id and epoch once the
+// decision is in the log. The markers are written afterwards.
 func (c *Coordinator) End(req EndRequest, done func(producer int64, epoch int16, err error)) {
 	ask(c, req.ID, identify(done), func(s *shard, done func(identity, error)) {
 		fail := func(err error) { done(identity{}, err) }
@@ -47,12 +47,12 @@ func (s *shard) end(t *transaction, req *EndRequest, done func(identity, error))
 	s.write(t, next, answer)
 }
 
-// endedBy returns the facts after an EndRequest. repeated says that they are the present ones: the
-// request has been carried out before. The error is ErrConcurrent if the request has to wait
-// because the transaction before is still being completed.
+// endedBy returns the metadata after an EndRequest. repeated means that the request is a retry and the
+// metadata is unchanged. The error is ErrConcurrent if the request must wait for the previous
+// transaction to complete.
 func (f *facts) endedBy(req *EndRequest, now int64) (next facts, repeated bool, err error) {
 	if f.state.ends() && f.next >= 0 && req.ProducerID == f.next {
-		return *f, false, ErrConcurrent // The producer has its new id already, and the facts do not.
+		return *f, false, ErrConcurrent // The producer has its new id already, and the metadata does not.
 	}
 	if req.Raises && f.epoch >= 0 && f.state != Ongoing && f.state != Empty && f.follows(req.ProducerID, req.Epoch) {
 		switch {

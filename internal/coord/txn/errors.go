@@ -25,7 +25,7 @@ var (
 	// the producer has not asked for its new epoch yet (PRODUCER_FENCED).
 	ErrFenced = errors.New("the producer was fenced by a newer one with its transactional id, or by the timeout of its transaction")
 	// ErrState: there is no transaction that could end like this (INVALID_TXN_STATE).
-	ErrState = errors.New("the transaction can't end like this")
+	ErrState = errors.New("the transaction's state does not allow this commit or abort")
 	// ErrNotInTransaction: the partition does not belong to the ongoing transaction
 	// (TRANSACTION_ABORTABLE, or INVALID_TXN_STATE for clients that do not know that).
 	ErrNotInTransaction = errors.New("the partition does not belong to the producer's transaction")

@@ -10,8 +10,8 @@ type InitRequest struct {
 	// -1 for a new instance.
 	ProducerID int64
 	Epoch      int16
-	// NewProducerID was never used. It is needed for a new transactional id, and when the epochs of
-	// the present producer id are used up.
+	// NewProducerID is an unused producer id. It is needed for a new transactional id, and when the
+	// current producer id has exhausted its epochs.
 	NewProducerID int64
 }
 
@@ -25,7 +25,7 @@ func (c *Coordinator) Init(req InitRequest, done func(producer int64, epoch int1
 	ask(c, req.ID, identify(done), func(s *shard, done func(identity, error)) {
 		fail := func(err error) { done(identity{}, err) }
 		if s.ids[req.ID] == nil && len(s.ids) >= c.cfg.IDsPerShard {
-			s.log.Warn("no further transactional id: the partition has reached its limit", "id", req.ID, "ids", len(s.ids))
+			s.log.Warn("can't create a transactional id: the coordinator's partition has reached its limit", "id", req.ID, "ids", len(s.ids))
 			s.Reply(func() { fail(ErrNotAvailable) })
 			return
 		}
@@ -59,8 +59,8 @@ func (s *shard) init(t *transaction, req *InitRequest, fenced bool, done func(id
 	}
 }
 
-// initiated returns the facts after an InitRequest. retry says that they are the present ones,
-// because the request is repeated.
+// initiated returns the metadata after an InitRequest. retry means that the request is a duplicate and
+// the metadata is unchanged.
 func (f *facts) initiated(req *InitRequest, now int64) (next facts, retry bool, err error) {
 	next = *f
 	next.state, next.partitions, next.timeout, next.updated, next.before = Empty, nil, req.TimeoutMs, now, -1

@@ -13,8 +13,8 @@ const (
 	lastPause  = time.Second
 )
 
-// sendMarkers sends the markers that are missing and not on their way. The transaction is complete
-// once there are none.
+// sendMarkers sends the missing markers that are not in flight. The transaction is complete once none
+// is missing.
 func (s *shard) sendMarkers(t *transaction) {
 	if !t.state.ends() {
 		return
@@ -72,11 +72,11 @@ func (s *shard) complete(t *transaction) {
 	s.run(t)
 }
 
-// save writes the facts of a transaction that has ended.
+// save writes the metadata of a transaction that has ended.
 func (s *shard) save(t *transaction) {
 	s.Append([]coord.Record{t.record(t.id)}, func(_ int64, err error) {
 		if err != nil {
-			s.log.Debug("the end of a transaction was not noted", "id", t.id, "error", err)
+			s.log.Debug("failed to write a transaction's completion record", "id", t.id, "error", err)
 		}
 	}, func(error) {})
 }

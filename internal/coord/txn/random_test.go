@@ -395,7 +395,8 @@ func (m *randomModel) act(c *randomClient) {
 	case c.goesOn:
 		m.nextID++
 		m.note("%s: goes on after %v", c.name, c.p)
-		m.lead().Init(InitRequest{ID: c.id, TimeoutMs: 20_000, ProducerID: c.p.id, Epoch: c.p.epoch, NewProducerID: m.nextID}, m.once(c, func(p who, err error) {
+		m.lead().Init(InitRequest{ID: c.id, TimeoutMs: 20_000, ProducerID: c.p.id, Epoch: c.p.epoch,
+			NewProducerID: m.nextID}, m.once(c, func(p who, err error) {
 			m.note("%s: goes on as %v %v", c.name, p, err)
 			switch {
 			case err == nil:
@@ -431,7 +432,8 @@ func (m *randomModel) act(c *randomClient) {
 		m.nextID++
 		m.note("%s: end %v commit %v", c.name, c.p, commit)
 		tag := c.tag
-		m.lead().End(EndRequest{ID: c.id, ProducerID: c.p.id, Epoch: c.p.epoch, Commit: commit, Raises: c.v2, NewProducerID: m.nextID}, m.once(c, func(p who, err error) {
+		m.lead().End(EndRequest{ID: c.id, ProducerID: c.p.id, Epoch: c.p.epoch, Commit: commit, Raises: c.v2,
+			NewProducerID: m.nextID}, m.once(c, func(p who, err error) {
 			m.note("%s: ended tag %d: %v %v", c.name, tag, p, err)
 			switch {
 			case err == nil:

@@ -32,7 +32,7 @@ type Open struct {
 	LastEnded int64 // partition.LastEnded
 }
 
-// Verdict says what a recovery does with an open transaction.
+// RecoveryAction says what a recovery does with an open transaction.
 type Verdict int8
 
 const (
@@ -47,12 +47,13 @@ const (
 // ErrSettling means that Settle has begun writes, and must be called again.
 var ErrSettling = errors.New("transactions are being aborted")
 
-// Settle prepares a partition of Topic for the end of the pending recoveries (Config.Recovering).
+// Settle prepares a partition of Topic for the completion of pending recoveries (Config.Recovering).
 // It aborts the ongoing transactions that may have lost records. If the partition itself is being
-// recovered, its producers may have later epochs than it knows. So it uses up their epochs: they
-// are fenced, and their successors get new producer ids.
+// recovered, it may have lost epoch bumps. Settle then exhausts the producers' epochs, which fences
+// them and gives their successors new producer ids.
 //
-// done gets a verdict for each of open, which is Torn if this partition does not have its producer.
+// done receives an action for each transaction in open. The action is Torn if this partition does not
+// know the producer.
 func (c *Coordinator) Settle(index int32, open []Open, done func([]Verdict, error)) {
 	coord.AskPartition(c.Runtime, index, done, func(st coord.State, done func([]Verdict, error)) {
 		s, outdated := st.(*shard), c.cfg.Recovering(Topic, index)
@@ -97,8 +98,8 @@ func (s *shard) abandon(t *transaction, fence bool) {
 	s.write(t, next, func(error) {})
 }
 
-// verdict decides about an open transaction of the producer. shortened says that its partition may
-// have lost markers, and outdated that f may lack later transactions.
+// recoveryAction decides how to resolve the producer's open transaction. shortened means that its
+// partition may have lost markers, and outdated that f may lack later transactions.
 func (f *facts) verdict(o Open, shortened, outdated bool) Verdict {
 	marking := f.state.ends() && hasNamed(f.partitions, o.Partition.Topic, o.Partition.Index) && o.LastEnded < f.started
 	if !shortened && (!outdated || marking && f.committed()) {

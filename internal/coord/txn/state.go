@@ -57,7 +57,7 @@ func comparePartitions(a, b Partition) int {
 // fences.
 const lastEpoch = math.MaxInt16 - 1
 
-// facts are the logged state of a transactional id. They are replaced, not changed.
+// txnMetadata is the persistent state of a transactional id. An update replaces it as a whole.
 type facts struct {
 	producer int64
 	epoch    int16 // -1: the id is new
@@ -84,12 +84,12 @@ func newFacts(producer int64) facts {
 
 // Tagged fields that Kafka does not know, and skips. Release e197422 knows only tagBefore.
 const (
-	tagBefore = 10_000 // facts.before
+	tagBefore = 10_000 // txnMetadata.before
 	// tagBeforeLast takes the place of tagBefore if the epochs are used up and no producer id
 	// follows yet. Release e197422 would give the producer the epoch that fences, and could not end
 	// its next transaction. Without tagBefore that release fences the producer.
 	tagBeforeLast = 10_001
-	tagOrigin     = 10_002 // facts.origin
+	tagOrigin     = 10_002 // txnMetadata.origin
 	tagTopicID    = 10_000 // the id of a topic in the transaction
 )
 
@@ -193,7 +193,7 @@ func hasNamed(sorted []Partition, topic string, index int32) bool {
 	return false
 }
 
-// with returns the facts with more partitions. It begins a transaction if none is ongoing.
+// with returns the metadata with more partitions. It begins a transaction if none is ongoing.
 func (f *facts) with(more []Partition, now int64) facts {
 	next := *f
 	next.updated = now
@@ -206,11 +206,11 @@ func (f *facts) with(more []Partition, now int64) facts {
 	}
 	next.partitions = slices.Concat(next.partitions, more)
 	slices.SortFunc(next.partitions, comparePartitions)
-	next.partitions = slices.Clone(slices.Compact(next.partitions)) // without the room of repeated ones
+	next.partitions = slices.Clone(slices.Compact(next.partitions)) // drops the spare capacity left by duplicates
 	return next
 }
 
-// ending returns the facts with a decision. The producer gets the epoch.
+// ending returns the metadata with the decision to commit or abort, and with the given producer epoch.
 func (f *facts) ending(commit bool, epoch, before int16, now int64) facts {
 	next := *f
 	next.state, next.epoch, next.before, next.updated = PrepareAbort, epoch, before, now
@@ -220,7 +220,7 @@ func (f *facts) ending(commit bool, epoch, before int16, now int64) facts {
 	return next
 }
 
-// complete returns the facts once every partition has its marker.
+// complete returns the metadata once every partition has its marker.
 func (f *facts) complete(now int64) facts {
 	next := *f
 	next.state, next.partitions, next.updated = f.state+(CompleteCommit-PrepareCommit), nil, now
@@ -230,7 +230,7 @@ func (f *facts) complete(now int64) facts {
 	return next
 }
 
-// rotated returns the facts with another producer id, because the epochs of the present one are
+// rotated returns the metadata with another producer id, because the epochs of the present one are
 // used up.
 func (f *facts) rotated(producer int64, now int64) facts {
 	next := *f

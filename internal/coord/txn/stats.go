@@ -23,7 +23,7 @@ type Stats struct {
 	Lasted             time.Duration // of all that have ended
 }
 
-// Stats returns the figures of this moment.
+// Stats returns the current statistics.
 func (c *Coordinator) Stats() Stats {
 	n := &c.counters
 	s := Stats{Committed: n.committed.Load(), Aborted: n.aborted.Load(), TimedOut: n.timedOut.Load(), Lasted: time.Duration(n.lasted.Load()) * time.Millisecond}

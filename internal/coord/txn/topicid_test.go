@@ -41,7 +41,8 @@ func TestOthersReadTheTopicsOfATransactionByName(t *testing.T) {
 	if err := v.ReadFrom(f.record("a").Value); err != nil {
 		t.Fatal(err)
 	}
-	for i, want := range []kmsg.TxnMetadataValueTopic{{Topic: "t", Partitions: []int32{0, 3}}, {Topic: "t", Partitions: []int32{0}}, {Topic: "u", Partitions: []int32{1}}} {
+	for i, want := range []kmsg.TxnMetadataValueTopic{{Topic: "t", Partitions: []int32{0, 3}},
+		{Topic: "t", Partitions: []int32{0}}, {Topic: "u", Partitions: []int32{1}}} {
 		if got := v.Topics[i]; got.Topic != want.Topic || !slices.Equal(got.Partitions, want.Partitions) {
 			t.Errorf("topic %d is read as %s %v, want %s %v", i, got.Topic, got.Partitions, want.Topic, want.Partitions)
 		}
@@ -50,7 +51,8 @@ func TestOthersReadTheTopicsOfATransactionByName(t *testing.T) {
 	if got, err := parseFacts(f.record("a").Value); err != nil || !slices.Equal(got.partitions, f.partitions) {
 		t.Errorf("written as %v, read as %v, %v", f.partitions, got.partitions, err)
 	}
-	if got, err := parseFacts(v.AppendTo(nil)); err != nil || !slices.Equal(got.partitions, []Partition{{Topic: "t"}, {Topic: "t"}, {Topic: "t", Index: 3}, {Topic: "u", Index: 1}}) {
+	if got, err := parseFacts(v.AppendTo(nil)); err != nil || !slices.Equal(got.partitions, []Partition{{Topic: "t"},
+		{Topic: "t"}, {Topic: "t", Index: 3}, {Topic: "u", Index: 1}}) {
 		t.Errorf("read from an earlier release's record: %v, %v", got.partitions, err)
 	}
 }

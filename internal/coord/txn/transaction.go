@@ -14,7 +14,7 @@ import (
 type transaction struct {
 	id string
 	facts
-	writing bool       // the next facts are on their way into the log. Requests wait until they are there.
+	writing bool       // A metadata write is in flight, and requests wait for it.
 	queue   []*request // in the order in which they came
 
 	timeoutTimer coord.Timer // aborts the transaction
@@ -27,7 +27,7 @@ type transaction struct {
 	markerPause time.Duration
 }
 
-// request is something that a client wants of a transactional id.
+// request is a queued client request for a transactional id.
 type request struct {
 	// run does it, or answers why it can't be done.
 	run func()
@@ -94,7 +94,8 @@ func (s *shard) answerHeld(t *transaction, now time.Duration) {
 	s.discardUnused(t)
 }
 
-// write makes next the facts once they are in the log, and then calls answer without the lock.
+// write appends next to the log and makes it the current metadata once it commits. It then calls
+// answer without the lock.
 func (s *shard) write(t *transaction, next facts, answer func(error)) {
 	t.writing = true
 	ended := func(_ int64, err error) {
@@ -128,7 +129,7 @@ func (s *shard) mayGrowTo(r coord.Record) bool {
 	return len(r.Value) <= maxOngoingBytes && (limit == nil || coord.Fits(r, limit()))
 }
 
-// entered takes the step that the state of a transaction asks for.
+// entered starts the work that a transaction's new state requires.
 func (s *shard) entered(t *transaction) {
 	switch {
 	case t.state == Ongoing:
@@ -172,7 +173,7 @@ func (s *shard) timedOut(t *transaction) {
 // has failed.
 const timeoutPause = 100 * time.Millisecond
 
-// aborted returns the facts with the transaction aborted, and with a new epoch, so that late
+// aborted returns the metadata with the transaction aborted, and with a new epoch, so that late
 // requests of the transaction are refused. goesOn says whether the producer that began the
 // transaction may ask for the new epoch and go on. Otherwise the producer is fenced.
 func (t *transaction) aborted(goesOn bool, now int64) facts {

@@ -328,7 +328,8 @@ func TestTimeoutsOutOfRange(t *testing.T) {
 	w := newWorld(t, 1)
 	for _, ms := range []int32{0, -1, int32(defaultSettings().MaxTimeout/time.Millisecond) + 1} {
 		a := &answered[who]{t: t}
-		w.nodes[0].Init(InitRequest{ID: "a", TimeoutMs: ms, ProducerID: -1, Epoch: -1, NewProducerID: 1}, func(id int64, epoch int16, err error) { a.set(who{id, epoch}, err) })
+		w.nodes[0].Init(InitRequest{ID: "a", TimeoutMs: ms, ProducerID: -1, Epoch: -1, NewProducerID: 1},
+			func(id int64, epoch int16, err error) { a.set(who{id, epoch}, err) })
 		a.is(ErrTimeout)
 	}
 }

@@ -13,14 +13,14 @@ type Caller struct {
 	Principal auth.Principal
 	Host      netip.Addr
 
-	// user is the cluster's user whose password the client has shown, empty if it has shown none.
+	// user is the cluster user that the client authenticated as with a password, or empty.
 	user string
 	// account is the account of that user. It is nil if the console names a user that this node did
 	// not know yet: such a caller makes one request.
 	account *auth.Account
 
 	mu     sync.Mutex
-	policy *auth.Policy // by which the answers below were decided
+	policy *auth.Policy // the policy that the cache below is valid for
 	kept   map[resource]auth.Operations
 }
 
@@ -30,11 +30,11 @@ func NewCaller(p auth.Principal, host string) *Caller {
 	return &Caller{Principal: p, Host: addr.Unmap().WithZone("")}
 }
 
-// HasAccount says whether the caller has logged in as one of the cluster's users, which may be
+// HasAccount says whether the caller has authenticated as one of the cluster's users, which may be
 // deleted at any time.
 func (c *Caller) HasAccount() bool { return c.user != "" }
 
-// deleted says whether the caller has logged in as a user that is not among users. A later user
+// deleted says whether the caller has authenticated as a user that is not among users. A later user
 // with the same name does not count.
 func (c *Caller) deleted(users *auth.Users) bool {
 	if c.user == "" {
@@ -49,8 +49,8 @@ type resource struct {
 	name string
 }
 
-// maxKept bounds the answers that are kept for a connection. For more resources, and for names
-// longer than capacity.MaxKeptName, the ACLs are looked up each time.
+// maxKept bounds the authorization results that are cached for a connection. For more resources, and
+// for names longer than capacity.MaxKeptName, the ACLs are looked up each time.
 const maxKept = 512
 
 // operations returns the operations that the caller may perform on a resource. For a resource that

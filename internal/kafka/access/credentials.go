@@ -12,7 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// Mechanisms returns the mechanisms by which clients can log in on a listener.
+// Mechanisms returns the mechanisms by which clients can authenticate on a listener.
 func (g *Guard) Mechanisms(p config.Protocol) []string {
 	l := g.cfg.ConfigLayers(g.cfg.Image())
 	list := config.SplitList(l.BrokerValue(config.SASLMechanisms))
@@ -28,17 +28,17 @@ func (g *Guard) CheckPassword(ctx context.Context, user, password string) error 
 	return g.inTurn(ctx, func(users *auth.Users) error { return auth.CheckPassword(user, password, users) })
 }
 
-// CheckToken returns the user and the end of a token, if clients can log in with it on a listener
-// with TLS.
+// CheckToken returns the user and the expiry of a token, if clients can authenticate with it on a
+// listener with TLS.
 func (g *Guard) CheckToken(ctx context.Context, token string) (user string, ends time.Time, err error) {
 	if !slices.Contains(g.Mechanisms(config.SASLSSL), auth.OAuthBearer) {
-		return "", time.Time{}, errors.New("this node takes no tokens")
+		return "", time.Time{}, errors.New("this node does not accept OAuth tokens")
 	}
 	return g.cfg.Tokens(ctx, token, clock.Earliest(g.cfg.Clock))
 }
 
-// inTurn checks a password. Only some of these checks run at a time, because each takes
-// milliseconds of a processor.
+// withPasswordSlot runs a password check. Concurrency is limited, because each check takes milliseconds
+// of CPU time.
 func (g *Guard) inTurn(ctx context.Context, check func(*auth.Users) error) error {
 	if _, err := clock.Recv(g.cfg.Clock, ctx, g.passwordChecks); err != nil {
 		return err
@@ -47,8 +47,7 @@ func (g *Guard) inTurn(ctx context.Context, check func(*auth.Users) error) error
 	return check(g.cfg.Image().Users)
 }
 
-// newPasswordChecks returns a channel with a turn for each check that may run at a time: on half of
-// the processors.
+// newPasswordChecks returns a semaphore that limits concurrent password checks to half of the CPUs.
 func newPasswordChecks() chan struct{} {
 	n := max(runtime.GOMAXPROCS(0)/2, 1)
 	turns := make(chan struct{}, n)

@@ -10,25 +10,24 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
-// A node that is cut off from the others does not hear that a permission was taken away. So it
-// decides requests only while it knows that its metadata is recent: it asks the leader of the
-// metadata group, which has a majority confirm that it leads. Every decision from before the
-// question is in the metadata then, and counts on every node Config.PermissionAge later at the
-// latest. This holds without any message from the node that makes a change.
+// A network-partitioned node does not learn that a permission was revoked. So a node authorizes
+// requests only while it knows that its metadata is recent. To check that, it asks the metadata leader,
+// which confirms its leadership with a quorum. The metadata then includes every change committed before
+// the check. So a change takes effect on every node within Config.PermissionAge, even if no message
+// from the node that made it arrives.
 //
-// The question is asked when requests come, and only while it matters: if ACLs are enforced, or if
-// the client has logged in.
+// Incoming requests trigger the check, and only if ACLs are enforced or the client has authenticated.
 
-// recency says how recent this node's metadata certainly is.
+// recency tracks an upper bound on the age of this node's metadata.
 type recency struct {
 	ctx    context.Context // ends when the broker closes
 	cancel context.CancelFunc
 	asks   clock.Group
-	since  atomic.Pointer[time.Time] // everything that was decided before it is in the metadata; nil: unknown
+	since  atomic.Pointer[time.Time] // the metadata has all changes committed before this time; nil if unknown
 
 	mu       sync.Mutex
-	asking   chan struct{} // closed when the question under way has an answer; nil: there is none
-	outdated bool          // the log says so
+	asking   chan struct{} // closed when the running check ends; nil if none is running
+	outdated bool          // the metadata is too stale, and that has been logged
 }
 
 func newRecency(clk clock.Clock) *recency {
@@ -44,7 +43,7 @@ func (c *recency) close() {
 	c.asks.Wait()
 }
 
-// Outdated says whether the last question has left the metadata too old to decide about clients.
+// Outdated reports whether the last check left the metadata too stale to authorize requests.
 func (g *Guard) Outdated() bool {
 	g.current.mu.Lock()
 	defer g.current.mu.Unlock()
@@ -58,7 +57,7 @@ var ErrOutdated error = outdatedError{}
 type outdatedError struct{}
 
 func (outdatedError) Error() string {
-	return "this node can't find out whether the client's permissions have changed: it does not reach a majority of the nodes that vote on the metadata"
+	return "this node can't find out whether the client's permissions have changed: it can't reach a majority of the metadata quorum"
 }
 
 // Overloaded tells internal/kafka/server that the request itself was valid.
@@ -75,12 +74,12 @@ func (g *Guard) CurrentPolicy(ctx context.Context, loggedIn bool) (*auth.Policy,
 	return g.Policy(), nil
 }
 
-// ShunnedWait is how long a client waits for the controller at a node that is sick or cut off. Another
-// node serves it sooner.
+// DegradedWait is how long a client waits for the controller at a node that is degraded or
+// network-partitioned. Another node serves it sooner.
 const ShunnedWait = 500 * time.Millisecond
 
-// AwaitCurrent returns nil once this node's metadata is recent enough to decide about a client,
-// which it mostly is. It waits for a third of Config.PermissionAge at most.
+// AwaitCurrent returns nil once this node's metadata is recent enough to authorize a request, which it
+// usually is. It waits for a third of Config.PermissionAge at most.
 func (g *Guard) AwaitCurrent(ctx context.Context) error {
 	if g.cfg.Confirm == nil {
 		return nil

@@ -17,33 +17,33 @@ import (
 type Config struct {
 	Clock  clock.Clock
 	Logger *slog.Logger
-	// Audit logs logins and decisions.
+	// Audit logs authentications and authorization decisions.
 	Audit *auth.Audit
 	// Image returns this node's current metadata, and ConfigLayers the broker configs that apply on
 	// this node by an image.
 	Image        func() *metadata.Image
 	ConfigLayers func(*metadata.Image) config.Layers
-	// Tokens checks a token of OAUTHBEARER at a time, and returns whose it is and when it expires.
-	// Nil disables the mechanism.
+	// Tokens validates an OAUTHBEARER token at the time now, and returns its user and expiry. Nil disables
+	// the mechanism.
 	Tokens func(ctx context.Context, token string, now time.Time) (user string, expires time.Time, err error)
-	// Confirm returns nil once this node's metadata has everything that was decided, on any node,
-	// before the call. nil says that it always has.
+	// Confirm returns nil once this node's metadata includes every change committed before the call. If
+	// Confirm is nil, the metadata is always considered current.
 	Confirm func(ctx context.Context) error
-	// Shunned says whether clients should leave this node. nil says that they never should.
+	// Degraded says whether clients should leave this node. nil says that they never should.
 	Shunned func() bool
-	// PermissionAge bounds how old the metadata may be by which requests are allowed.
+	// PermissionAge is the maximum age of the metadata used for authorization.
 	PermissionAge time.Duration
 	// Draining is closed when the server stops, which ends all waits.
 	Draining <-chan struct{}
 }
 
-// Guard decides about the clients of a node. It is safe for concurrent use.
+// Guard authenticates, authorizes and throttles the clients of a node. It is safe for concurrent use.
 type Guard struct {
 	cfg     Config
 	inForce atomic.Pointer[inForce]
 	current *recency
 	budgets quota.Budgets // of clients with quotas
-	// passwordChecks has a turn for each password that may be checked at a time.
+	// passwordChecks is a semaphore for concurrent password checks.
 	passwordChecks chan struct{}
 }
 

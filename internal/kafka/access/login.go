@@ -15,18 +15,18 @@ import (
 )
 
 const (
-	// loginDelay is how long a refused client waits for the answer after any kind of refusal, so
-	// that guessing passwords takes time and the time says nothing.
+	// loginDelay is the response time of every kind of authentication failure. It slows down password
+	// guessing, and keeps the timing from revealing the cause.
 	loginDelay = 100 * time.Millisecond
-	// minBetweenLogins is the shortest time between two logins on one connection.
+	// minBetweenLogins is the shortest time between two authentications on one connection.
 	minBetweenLogins = time.Second
-	// minSession is the shortest time for which a client may use a connection with a token that is
-	// about to expire. Some clients log in again ten seconds before the end.
+	// minSession is the shortest time for which a client may use a connection with a token that is about to
+	// expire. Some clients re-authenticate ten seconds before the end.
 	minSession = 30 * time.Second
 )
 
-// Login is the SASL exchange of a client that is logging in: a Handshake, and then the tokens of the
-// mechanism.
+// Login is the SASL exchange of a client that is authenticating: a Handshake, and then the tokens of
+// the mechanism.
 type Login struct {
 	session   *Session
 	mechanism string // empty before SaslHandshake
@@ -36,11 +36,11 @@ type Login struct {
 	badToken  bool        // the client has been told that its token is refused
 }
 
-// NewLogin begins the client's first login.
+// NewLogin begins the client's first authentication.
 func (s *Session) NewLogin() *Login { return &Login{session: s} }
 
-// HandshakeAgain begins a further login on a connection (KIP-368). It returns false if the client
-// may not log in now. After a refusal, Check ends the session.
+// HandshakeAgain begins re-authentication on a connection (KIP-368). It returns false if the client may
+// not authenticate now. After a refusal, Check ends the session.
 func (s *Session) HandshakeAgain(ctx context.Context, req *kmsg.SASLHandshakeRequest) (resp *kmsg.SASLHandshakeResponse, ok bool) {
 	if s.user == "" || s.expires.IsZero() || req.Version == 0 || s.guard.cfg.Clock.Now().Sub(s.since) < minBetweenLogins {
 		return nil, false
@@ -52,8 +52,8 @@ func (s *Session) HandshakeAgain(ctx context.Context, req *kmsg.SASLHandshakeReq
 	return resp, true
 }
 
-// AuthenticateAgain takes a token of the login that HandshakeAgain has begun. It returns false if
-// there is none.
+// AuthenticateAgain takes a token of the authentication that HandshakeAgain has begun. It returns false
+// if there is none.
 func (s *Session) AuthenticateAgain(ctx context.Context, req *kmsg.SASLAuthenticateRequest) (resp *kmsg.SASLAuthenticateResponse, ok bool) {
 	if s.again == nil {
 		return nil, false
@@ -69,10 +69,10 @@ func (s *Session) AuthenticateAgain(ctx context.Context, req *kmsg.SASLAuthentic
 	return resp, true
 }
 
-// LogRefusal logs the error that has ended the login.
+// LogRefusal logs the error that has ended the authentication.
 func (l *Login) LogRefusal(ctx context.Context, why error) { l.session.logRefusal(ctx, l.claimed, why) }
 
-// ErrLogin matches every error that ends a login.
+// ErrLogin matches every error that ends an authentication.
 var ErrLogin error = loginError{}
 
 type loginError struct{}
@@ -101,7 +101,7 @@ func (l *Login) Handshake(req *kmsg.SASLHandshakeRequest) (*kmsg.SASLHandshakeRe
 	return resp, nil
 }
 
-// Authenticate takes a token.
+// Authenticate handles a SaslAuthenticate request.
 func (l *Login) Authenticate(ctx context.Context, req *kmsg.SASLAuthenticateRequest) (resp *kmsg.SASLAuthenticateResponse, in bool, err error) {
 	resp = req.ResponseKind().(*kmsg.SASLAuthenticateResponse)
 	answer, in, err := l.Step(ctx, req.SASLAuthBytes)
@@ -120,8 +120,8 @@ func (l *Login) Authenticate(ctx context.Context, req *kmsg.SASLAuthenticateRequ
 	return resp, in, nil
 }
 
-// Step takes a token of the mechanism. With in the client has logged in. An error comes after
-// loginDelay.
+// Step processes one SASL token. in is true once the client is authenticated. An error is returned
+// after loginDelay.
 func (l *Login) Step(ctx context.Context, token []byte) (answer []byte, in bool, err error) {
 	g := l.session.guard
 	began := g.cfg.Clock.Now()
@@ -181,7 +181,7 @@ func (l *Login) bearer(ctx context.Context, message []byte) (answer []byte, user
 	return nil, user, expires, nil
 }
 
-// errBadToken ends a login whose token was refused, which is in the log already.
+// errBadToken ends an authentication whose token was refused, which is in the log already.
 var errBadToken = errors.New("the token was refused")
 
 // checkPlain checks a token of PLAIN.

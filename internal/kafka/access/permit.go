@@ -2,11 +2,11 @@ package access
 
 import "github.com/chronik-go/chronik/internal/auth"
 
-// Subject is whom a decision is about, with the permissions by which it is made.
+// Subject is the client to authorize, together with the policy to apply.
 type Subject struct {
 	// Who is nil if another node asks and does not name its client.
 	Who *Caller
-	// Policy is nil while ACLs are off, and if another node has decided already.
+	// Policy is nil while ACLs are off, and if another node has already authorized the request.
 	Policy *auth.Policy
 }
 
@@ -26,8 +26,8 @@ var (
 // Given says whether the permit allows the request.
 func (p Permit) Given() bool { return p.given }
 
-// Permit decides whether the client may do something to a resource, and logs the decision. While
-// ACLs are on trial it logs refusals, but permits the requests.
+// Permit decides whether the client may do something to a resource, and logs the decision. While ACLs
+// are in trial mode it logs refusals, but permits the requests.
 func (g *Guard) Permit(s Subject, op auth.Operation, kind auth.ResourceType, name string) Permit {
 	p := s.Policy
 	if p == nil {
@@ -63,9 +63,8 @@ func (g *Guard) Sees(s Subject, op auth.Operation, kind auth.ResourceType, name 
 	return p == nil || p.Trial || s.Who.operations(p, kind, name).Has(op)
 }
 
-// TopicsSeenBy returns which topics a member of a consumer group may know of, nil for all. The
-// group's coordinator calls it, which in one-address mode is on another node than the client's
-// connection.
+// TopicsSeenBy returns which topics a member of a consumer group may know of, nil for all. The group's
+// coordinator calls it, which in proxy mode is on another node than the client's connection.
 func (g *Guard) TopicsSeenBy(s Subject) func(topic string) bool {
 	p := g.Policy()
 	if s.Who == nil || p == nil || p.Trial {
@@ -84,7 +83,7 @@ func (g *Guard) MayProduceIdempotently(s Subject) bool {
 		g.May(s, auth.IdempotentWrite, auth.Cluster, auth.ClusterName)
 }
 
-// OperationBits returns the operations of all that the client may do to a resource, for
+// OperationBits returns the subset of all that the client may perform on a resource, for
 // authorized_operations (KIP-430).
 func (g *Guard) OperationBits(s Subject, all auth.Operations, kind auth.ResourceType, name string) int32 {
 	if p := s.Policy; p != nil && !p.Trial {

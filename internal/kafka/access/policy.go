@@ -6,8 +6,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// inForce is the policy that an image and this node's configs make. It is kept until either
-// changes.
+// inForce caches the policy derived from an image and this node's configs until either changes.
 type inForce struct {
 	img      *metadata.Image
 	policy   *auth.Policy // nil while ACLs are off
@@ -32,7 +31,7 @@ func (g *Guard) Policy() *auth.Policy {
 	switch {
 	case next.settings.Mode == config.AuthorizerOff:
 	case have != nil && have.policy != nil && have.settings == next.settings && have.policy.ACLs == img.ACLs:
-		next.policy = have.policy // the answers that connections keep remain valid
+		next.policy = have.policy // so the connections' cached results remain valid
 	default:
 		next.policy = &auth.Policy{
 			ACLs: img.ACLs, Super: next.settings.SuperUsers(),

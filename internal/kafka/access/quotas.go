@@ -10,9 +10,9 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
-// A client that has used up a quota is answered as usual, and is told in the answer how long it has
-// to wait (KIP-219). Until then its connection is not read, whether it obeys or not. Only requests
-// to create and delete topics are refused, by clients that know that error (KIP-599).
+// A client that has used up a quota is answered as usual, and is told in the answer how long it has to
+// wait (KIP-219). Until then its connection is not read, whether it obeys or not. Only requests to
+// create and delete topics are rejected, and only if the client knows that error (KIP-599).
 //
 // Quotas hold for each node, and a request counts on the one that the client is connected to.
 
@@ -52,7 +52,7 @@ const nextTry = 250 * time.Millisecond
 
 // mustWait returns how long the client must wait before its next request, as far as that is known.
 //
-// A new connection is counted only when the quota has room for it. So connections that clients give
+// A new connection is counted only when the quota has capacity for it. So connections that clients give
 // up while they wait do not delay others.
 func (s *Session) mustWait(now time.Time) time.Duration {
 	if s.isNew.Rate > 0 {
@@ -114,7 +114,7 @@ type Meter struct {
 	who      *Caller
 	clientID *string
 	timed    bool          // the client has a quota for the time of its requests
-	busy     time.Duration // the request's processor time, if timed
+	busy     time.Duration // the request's CPU time, if timed
 	wait     time.Duration // how long the client must wait, because it has used up a quota
 }
 
@@ -160,21 +160,21 @@ func (m *Meter) Begin() (t time.Time) {
 	return t
 }
 
-// Work counts the time since Begin as processor time.
+// Work counts the time since Begin as CPU time.
 func (m *Meter) Work(since time.Time) {
 	if m.timed {
 		m.busy += m.now().Sub(since)
 	}
 }
 
-// Rest takes a wait in the middle of counted work out of it again.
+// Rest subtracts a wait from the work time that is being counted.
 func (m *Meter) Rest(since time.Time) {
 	if m.timed {
 		m.busy -= m.now().Sub(since)
 	}
 }
 
-// SpendTime counts the request's processor time against the client's quota.
+// SpendTime counts the request's CPU time against the client's quota.
 func (m *Meter) SpendTime() {
 	if u := m.Budget(quota.RequestTime); m.timed && u.Limited() {
 		now := m.now()

@@ -24,12 +24,12 @@ type Session struct {
 	conn  auth.Connection
 	who   *Caller
 
-	// These are set if the client has logged in: as whom, by which mechanism, since when, and when it
+	// These are set if the client has authenticated: as whom, by which mechanism, since when, and when it
 	// has to do so again, zero for never.
 	user, mechanism string
 	since, expires  time.Time
-	again           *Login // nil unless the client is logging in again
-	refused         error  // why the client, which has been answered, may make no further request
+	again           *Login // nil unless the client is re-authenticating
+	refused         error  // why re-authentication failed; no further request is allowed
 
 	pause pause       // because of quotas
 	isNew quota.Limit // the quota for new connections from the client's address; zero once this connection is counted
@@ -54,7 +54,7 @@ func (g *Guard) Connect(client auth.Connection) *Session {
 // Caller returns the client that makes the next request.
 func (s *Session) Caller() *Caller { return s.who }
 
-// LoggedIn says whether the client has logged in, with a password or a token.
+// LoggedIn says whether the client has authenticated, with a password or a token.
 func (s *Session) LoggedIn() bool { return s.user != "" }
 
 // ClosedByClient says whether the client has closed the connection. Any goroutine may call it.
@@ -62,7 +62,7 @@ func (s *Session) ClosedByClient() bool {
 	return s.conn.Socket != nil && s.conn.Socket.ClosedByClient()
 }
 
-// LogCertificate logs that the client is known by its certificate.
+// LogCertificate logs that the client has authenticated with a certificate.
 func (s *Session) LogCertificate() { s.guard.cfg.Audit.LoggedIn(s.attempt(), "certificate") }
 
 // host returns the client's IP address.
@@ -77,13 +77,13 @@ func (s *Session) host() string {
 	return host
 }
 
-// attempt describes the client's login for the log.
+// attempt describes the client's authentication for the log.
 func (s *Session) attempt() auth.Attempt {
 	return auth.Attempt{Principal: s.who.Principal, Host: s.who.Host, Resource: auth.OfListener, Name: s.conn.Listener}
 }
 
-// logRefusal logs why a client could not log in, or may not go on without logging in again. The
-// error may have details that a stranger must not know; the client is not told it.
+// logRefusal logs why a client could not authenticate, or may not go on without re-authenticating. The
+// error may have details that an unauthenticated client must not know; the client is not told it.
 func (s *Session) logRefusal(ctx context.Context, claimed string, why error) {
 	if ctx.Err() != nil || errors.Is(why, errBadToken) {
 		return // the node stops, or the log has the reason
@@ -95,12 +95,12 @@ func (s *Session) logRefusal(ctx context.Context, claimed string, why error) {
 	s.guard.cfg.Audit.LoginRefused(what, strings.TrimPrefix(why.Error(), ErrLogin.Error()+": "))
 }
 
-// loggedIn makes a user the one whose requests these are. A client that logs in again must be the
-// same user. account is nil for a token. expires is zero for credentials that do not expire.
+// loggedIn sets the session's authenticated user. A client that re-authenticates must be the same user.
+// account is nil for a token. expires is zero for credentials that do not expire.
 func (s *Session) loggedIn(user string, account *auth.Account, mechanism string, expires time.Time) error {
 	now := clock.Earliest(s.guard.cfg.Clock)
 	if s.user != "" && (s.user != user || s.mechanism != mechanism) {
-		return errors.New("a client that logs in again must be the same user, by the same mechanism")
+		return errors.New("re-authentication must use the same user and mechanism")
 	}
 	s.user, s.mechanism, s.since, s.expires = user, mechanism, now, time.Time{}
 	if ms := s.guard.cfg.ConfigLayers(s.guard.cfg.Image()).BrokerNumber(config.MaxReauthenticated); ms > 0 {
@@ -119,8 +119,8 @@ func (s *Session) loggedIn(user string, account *auth.Account, mechanism string,
 	return nil
 }
 
-// Check returns an error if the client must log in again before this request, or if its user
-// was deleted.
+// Check returns an error if the client must re-authenticate before this request, or if its user was
+// deleted.
 func (s *Session) Check(ctx context.Context, key int16) error {
 	if s.user == "" || s.refused != nil {
 		return s.refused
@@ -137,12 +137,13 @@ func (s *Session) sessionEnded(key int16) error {
 		return fmt.Errorf("%w: the user %q was deleted", ErrLogin, s.user)
 	}
 	if !s.expires.IsZero() && key != int16(kmsg.SASLHandshake) && key != int16(kmsg.SASLAuthenticate) && !clock.Earliest(s.guard.cfg.Clock).Before(s.expires) {
-		return fmt.Errorf("%w: the user %q has to log in again, and did not", ErrLogin, s.user)
+		return fmt.Errorf("%w: the user %q did not re-authenticate before the session expired", ErrLogin, s.user)
 	}
 	return nil
 }
 
-// LoggedOut says whether a caller, which may be nil, has logged in as a user that was deleted since.
+// LoggedOut says whether a caller, which may be nil, has authenticated as a user that was deleted
+// since.
 func (g *Guard) LoggedOut(who *Caller) bool {
 	return who != nil && who.deleted(g.cfg.Image().Users)
 }

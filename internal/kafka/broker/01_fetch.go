@@ -20,19 +20,20 @@ import (
 // v13  topic ids (KIP-516)
 // v15  replica state; v16 new leaders in errors (KIP-951); v17, v18 fields for followers
 //
-// A fetch takes no Raft step: a replica answers with records that it knows to be committed. A
-// follower answers too, if the client has not had the time to learn of a leader change, if the
-// client is in the follower's rack, and in one-address mode if its replica can serve
-// the offset. Otherwise, in that mode, this node forwards the fetch to the leader.
+// A fetch takes no Raft step: a replica answers with records that it knows to be committed. A follower
+// answers too, if the client has not had the time to learn of a leader change, if the client is in the
+// follower's rack, and in proxy mode if its replica can serve the offset. Otherwise, in that mode, this
+// node forwards the fetch to the leader.
 //
 // Package fetch does the work, and explains when a fetch is answered at once and when it waits.
 
 func init() {
 	serve(api{
 		key: 1, min: 4, max: 18, handle: handleFetch,
-		access:  []need{{auth.Read, auth.Topic}},
-		request: wire.Parse("0-14 4 4 4 4 1 7+ 4 7+ 4 [ 0-12 s 13+ u [ 4 9+ 4 8 12+ 4 5+ 8 4 #0{ u } #1{ 8 } ] ] 7+ [ 0-12 s 13+ u ( 4 ) ] 11+ s #0{ s } #1{ 4 8 ~ }"),
-		answer:  wire.Parse("1+ 4 7+ 2 7+ 4 [ 0-12 s 13+ u [ 4 2 8 4+ 8 5+ 8 4+ [ 8 8 ] 11+ 4 B #0{ 4 8 ~ } #1{ 4 4 ~ } #2{ 8 4 ~ } ] ] #0{ [ 4 s 4 s ] }"),
+		access: []need{{auth.Read, auth.Topic}},
+		request: wire.Parse("0-14 4 4 4 4 1 7+ 4 7+ 4 [ 0-12 s 13+ u [ 4 9+ 4 8 12+ 4 5+ 8 4 #0{ u } #1{ 8 } ] ] " +
+			"7+ [ 0-12 s 13+ u ( 4 ) ] 11+ s #0{ s } #1{ 4 8 ~ }"),
+		answer: wire.Parse("1+ 4 7+ 2 7+ 4 [ 0-12 s 13+ u [ 4 2 8 4+ 8 5+ 8 4+ [ 8 8 ] 11+ 4 B #0{ 4 8 ~ } #1{ 4 4 ~ } #2{ 8 4 ~ } ] ] #0{ [ 4 s 4 s ] }"),
 	})
 }
 

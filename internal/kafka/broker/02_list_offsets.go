@@ -27,8 +27,8 @@ import (
 // (docs/internals/raft.md, rule 17).
 //
 // librdkafka does not retry UNKNOWN_TOPIC_OR_PARTITION here, but follows auto.offset.reset, and may
-// skip to the end. So in one-address mode, where any node may be asked, only the latest metadata
-// causes that error. A node that may be behind answers NOT_LEADER_OR_FOLLOWER.
+// skip to the end. So in proxy mode, where any node may be asked, only the latest metadata causes that
+// error. A node that may be behind answers NOT_LEADER_OR_FOLLOWER.
 
 func init() {
 	serve(api{
@@ -126,7 +126,11 @@ func refusedOffsets(t *kmsg.ListOffsetsRequestTopic) kmsg.ListOffsetsResponseTop
 	return out
 }
 
-func (b *Broker) listOffset(ctx context.Context, rc *request.Context, may access.Permit, img *metadata.Image, rt *kmsg.ListOffsetsRequestTopic, rp *kmsg.ListOffsetsRequestTopicPartition, isolation int8, op *kmsg.ListOffsetsResponseTopicPartition) *kerr.Error {
+func (b *Broker) listOffset(
+	ctx context.Context, rc *request.Context, may access.Permit, img *metadata.Image,
+	rt *kmsg.ListOffsetsRequestTopic, rp *kmsg.ListOffsetsRequestTopicPartition, isolation int8,
+	op *kmsg.ListOffsetsResponseTopicPartition,
+) *kerr.Error {
 	if rp.Timestamp < 0 {
 		if since, known := sinceVersion[rp.Timestamp]; !known || rc.Version < since {
 			return kerr.UnsupportedVersion
@@ -151,8 +155,11 @@ func (b *Broker) listOffset(ctx context.Context, rc *request.Context, may access
 	return nil
 }
 
-// listOffsetAt asks the node that leads the partition, in one-address mode.
-func (b *Broker) listOffsetAt(ctx context.Context, may access.Permit, at *place, rp *kmsg.ListOffsetsRequestTopicPartition, isolation int8, op *kmsg.ListOffsetsResponseTopicPartition) *kerr.Error {
+// listOffsetAt asks the node that leads the partition, in proxy mode.
+func (b *Broker) listOffsetAt(
+	ctx context.Context, may access.Permit, at *place, rp *kmsg.ListOffsetsRequestTopicPartition, isolation int8,
+	op *kmsg.ListOffsetsResponseTopicPartition,
+) *kerr.Error {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.SetVersion(11)
 	req.TimeoutMillis, req.IsolationLevel = int32(b.env.RequestTimeout/time.Millisecond), isolation

@@ -28,9 +28,9 @@ import (
 // (KIP-430), up to v10 those of the cluster too v9 flexible v10 topic ids (KIP-516); requests can
 // name topics by id from v12 v13 an error for the whole request (KIP-1102)
 //
-// Every leader that the answer names is in its list of brokers. A partition without a leader has
-// leader -1 and error 5. In one-address mode every node names the same single broker, as the leader
-// of every partition (one_address.go).
+// Every leader that the answer names is in its list of brokers. A partition without a leader has leader
+// -1 and error 5. In proxy mode every node names the same single broker, as the leader of every
+// partition (one_address.go).
 //
 // The request waits a little until topics that it creates have leaders. It also waits for the
 // leaders of topics that are new, or whose leaders have just died (missing_leaders.go). Kafka
@@ -61,7 +61,9 @@ func handleMetadata(b *Broker, ctx context.Context, rc *request.Context, r kmsg.
 		return nil, err
 	}
 	if len(created) == 0 {
-		b.awaitLeaders(ctx, rc, slices.DeleteFunc(b.topicsWanted(img, req, all, asked), func(t *metadata.Topic) bool { return !b.guard.Sees(rc.Subject, auth.Describe, auth.Topic, t.Name) }))
+		b.awaitLeaders(ctx, rc, slices.DeleteFunc(b.topicsWanted(img, req, all, asked), func(t *metadata.Topic) bool {
+			return !b.guard.Sees(rc.Subject, auth.Describe, auth.Topic, t.Name)
+		}))
 	}
 	resp := kmsg.NewPtrMetadataResponse()
 	resp.AuthorizedOperations = operationsNotAsked
@@ -98,9 +100,9 @@ func handleMetadata(b *Broker, ctx context.Context, rc *request.Context, r kmsg.
 	return resp, nil
 }
 
-// refuseMetadata takes the topics from a request that the client may not describe, and those that
-// do not exist and that it may not create. It returns the answers for them. This comes before
-// everything that takes time, so that the time says nothing about whether a topic exists.
+// refuseMetadata removes from a request the topics that the client may not describe, and missing topics
+// that it may not create, and returns their error entries. It runs before anything slow, so that the
+// response time does not reveal whether a topic exists.
 func (b *Broker) refuseMetadata(rc *request.Context, img *metadata.Image, req *kmsg.MetadataRequest, all bool) (refused []kmsg.MetadataResponseTopic) {
 	if rc.Policy == nil || all {
 		return nil
@@ -134,8 +136,8 @@ func (b *Broker) refuseMetadata(rc *request.Context, img *metadata.Image, req *k
 	return refused
 }
 
-// mayCreate says whether the client may create a topic: any topic, or one of that name. Whoever
-// creates a topic chooses its configs, so the server's own topics always need an ACL.
+// mayCreate says whether the client may create a topic: any topic, or one of that name. Whoever creates
+// a topic chooses its configs, so internal topics always need an ACL.
 func (b *Broker) mayCreate(rc *request.Context, name string) bool {
 	anyTopic := b.guard.Sees(rc.Subject, auth.Create, auth.Cluster, auth.ClusterName)
 	if access.Enforced(rc.Policy) && auth.ServersTopic(name) {
@@ -339,7 +341,7 @@ func leadersIn(topics []kmsg.MetadataResponseTopic) map[int32]bool {
 }
 
 // brokers lists the nodes that clients should use and those that the answer names as leaders, by id, if
-// they have the client's listener. In one-address mode it lists the one broker that clients see.
+// they have the client's listener. In proxy mode it lists the one broker that clients see.
 func (b *Broker) brokers(img *metadata.Image, rc *request.Context, named map[int32]bool) []kmsg.MetadataResponseBroker {
 	mode := rc.Mode
 	out := []kmsg.MetadataResponseBroker{}

@@ -232,7 +232,8 @@ func TestMetadataAuthorizedOperations(t *testing.T) {
 	c := f.nodes[1].dial(t)
 	for v := int16(8); v <= 13; v++ {
 		resp := ask[*kmsg.MetadataResponse](c, v, metadataReq(false, "t", "nope"))
-		if resp.Topics[0].AuthorizedOperations != -2147483648 || resp.Topics[1].AuthorizedOperations != -2147483648 || v <= 10 && resp.AuthorizedOperations != -2147483648 {
+		if resp.Topics[0].AuthorizedOperations != -2147483648 || resp.Topics[1].AuthorizedOperations != -2147483648 ||
+			v <= 10 && resp.AuthorizedOperations != -2147483648 {
 			t.Errorf("v%d, not asked for: %d %d %d", v, resp.AuthorizedOperations, resp.Topics[0].AuthorizedOperations, resp.Topics[1].AuthorizedOperations)
 		}
 		req := metadataReq(false, "t")

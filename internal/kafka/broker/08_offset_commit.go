@@ -48,9 +48,10 @@ func handleOffsetCommit(b *Broker, ctx context.Context, rc *request.Context, r k
 		return resp, nil
 	}
 	img := b.env.Cluster.Image()
-	_, restore := withhold[kmsg.OffsetCommitRequestTopic, kmsg.OffsetCommitResponseTopic](b, rc, auth.Read, &req.Topics, func(t *kmsg.OffsetCommitRequestTopic) (string, bool) {
-		return nameOf(img, rc.Version >= 10, t.Topic, t.TopicID)
-	})
+	_, restore := withhold[kmsg.OffsetCommitRequestTopic, kmsg.OffsetCommitResponseTopic](b, rc, auth.Read,
+		&req.Topics, func(t *kmsg.OffsetCommitRequestTopic) (string, bool) {
+			return nameOf(img, rc.Version >= 10, t.Topic, t.TopicID)
+		})
 	resp, err := b.commitOffsets(ctx, rc, may, img, req)
 	if err == nil {
 		restore(&resp.Topics, func(t *kmsg.OffsetCommitRequestTopic) kmsg.OffsetCommitResponseTopic {
@@ -69,7 +70,9 @@ func refusedCommit(t *kmsg.OffsetCommitRequestTopic, k *kerr.Error) kmsg.OffsetC
 }
 
 // commitOffsets commits the offsets that the client may commit.
-func (b *Broker) commitOffsets(ctx context.Context, rc *request.Context, may access.Permit, img *metadata.Image, req *kmsg.OffsetCommitRequest) (*kmsg.OffsetCommitResponse, error) {
+func (b *Broker) commitOffsets(
+	ctx context.Context, rc *request.Context, may access.Permit, img *metadata.Image, req *kmsg.OffsetCommitRequest,
+) (*kmsg.OffsetCommitResponse, error) {
 	answer, err := b.fromCoordinator(ctx, rc, may, req.Group, b.env.RequestTimeout, req)
 	if answer != nil {
 		return answer.(*kmsg.OffsetCommitResponse), nil
@@ -77,7 +80,10 @@ func (b *Broker) commitOffsets(ctx context.Context, rc *request.Context, may acc
 	if err == nil {
 		img, err = b.env.PresentImage(ctx)
 	}
-	commit := group.CommitRequest{Group: req.Group, Generation: req.Generation, Member: req.MemberID, Instance: req.InstanceID, RetentionMs: -1, Version: rc.Version}
+	commit := group.CommitRequest{
+		Group: req.Group, Generation: req.Generation, Member: req.MemberID, Instance: req.InstanceID, RetentionMs: -1,
+		Version: rc.Version,
+	}
 	if rc.Version <= 4 {
 		commit.RetentionMs = req.RetentionTimeMillis
 	}
@@ -104,8 +110,8 @@ func (b *Broker) commitOffsets(ctx context.Context, rc *request.Context, may acc
 	return resp, nil
 }
 
-// offsetCommit has the offsets that a request commits. Each comes with the place of its error code
-// in the answer.
+// offsetCommit collects the offsets that a request commits, each with a pointer to its error code in
+// the response.
 type offsetCommit struct {
 	b          *Broker
 	rc         *request.Context
@@ -113,8 +119,8 @@ type offsetCommit struct {
 	codes      []*int16
 }
 
-// add adds the offset of a partition of t. If there is no such topic, as kerror says, or no such
-// partition, that is answered at once.
+// add adds the offset of a partition of t. If the topic (see kerror) or the partition does not exist,
+// it sets the error code instead.
 func (c *offsetCommit) add(t *metadata.Topic, kerror *kerr.Error, p group.CommitPartition, text *string, code *int16) {
 	if kerror == nil {
 		_, kerror = request.FindPartition(t, p.Partition)
@@ -129,8 +135,8 @@ func (c *offsetCommit) add(t *metadata.Topic, kerror *kerr.Error, p group.Commit
 	c.partitions, c.codes = append(c.partitions, p), append(c.codes, code)
 }
 
-// write has the coordinator commit the offsets, and answers. An err says why this node can't do
-// that.
+// write commits the offsets through the coordinator and sets their error codes. If err is not nil, all
+// offsets fail with it instead.
 func (c *offsetCommit) write(ctx context.Context, err error, commit func(done func([]error, error))) {
 	if len(c.partitions) == 0 {
 		return

@@ -201,7 +201,8 @@ func (b *Broker) fetchOffsets(ctx context.Context, rc *request.Context, rg *kmsg
 	var got []group.FetchedOffset
 	if err == nil {
 		got, err = request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func([]group.FetchedOffset, error)) {
-			b.cfg.Groups.Fetch(group.FetchRequest{Group: rg.Group, Member: rg.MemberID, Epoch: rg.MemberEpoch, Partitions: ask, All: rg.Topics == nil, RequireStable: stable}, done)
+			b.cfg.Groups.Fetch(group.FetchRequest{Group: rg.Group, Member: rg.MemberID, Epoch: rg.MemberEpoch,
+				Partitions: ask, All: rg.Topics == nil, RequireStable: stable}, done)
 		})
 	}
 	if err != nil {
@@ -226,11 +227,10 @@ func (b *Broker) fetchOffsets(ctx context.Context, rc *request.Context, rg *kmsg
 	}
 }
 
-// imageNaming returns metadata with the names of topics, which permissions are checked by. The
-// coordinator waits for its metadata as it does without ACLs. In one-address mode only the
-// coordinator may have heard of an id. So there an id counts as that of a deleted topic only if the
-// latest metadata lacks it. Unlike ImageWith it does not change rc, because the groups of a request
-// are answered in parallel.
+// imageNaming returns a metadata image that resolves topic ids to names, which authorization needs. The
+// coordinator waits for its metadata as it does without ACLs. In proxy mode the coordinator may know an
+// id that this node does not, so a topic counts as deleted only if the latest metadata lacks it. Unlike
+// ImageWith it does not change rc, because the groups of a request are handled in parallel.
 func imageNaming[T any](b *Broker, ctx context.Context, rc *request.Context, topics []T, id func(T) [16]byte) (*metadata.Image, error) {
 	img := b.env.Cluster.Image()
 	unknown := func(t T) bool { return img.TopicsByID.At(id(t)) == nil }
@@ -260,9 +260,11 @@ func (b *Broker) hideOffsets(ctx context.Context, rc *request.Context, out *kmsg
 	})
 }
 
-// withholdOffsets takes the topics from the request for a group that the client may not describe.
-// restore adds refusals for them to the answer.
-func (b *Broker) withholdOffsets(rc *request.Context, img *metadata.Image, rg *kmsg.OffsetFetchRequestGroup, out *kmsg.OffsetFetchResponseGroup) (restore func()) {
+// withholdOffsets removes the topics that the client may not describe from a group's request. restore
+// adds errors for them to the response.
+func (b *Broker) withholdOffsets(
+	rc *request.Context, img *metadata.Image, rg *kmsg.OffsetFetchRequestGroup, out *kmsg.OffsetFetchResponseGroup,
+) (restore func()) {
 	all := rg.Topics
 	_, refuse := withhold[kmsg.OffsetFetchRequestGroupTopic, kmsg.OffsetFetchResponseGroupTopic](b, rc, auth.Describe, &rg.Topics,
 		func(t *kmsg.OffsetFetchRequestGroupTopic) (string, bool) {
@@ -278,7 +280,10 @@ func (b *Broker) withholdOffsets(rc *request.Context, img *metadata.Image, rg *k
 }
 
 func offsetOf(o *group.FetchedOffset) kmsg.OffsetFetchResponseGroupTopicPartition {
-	return kmsg.OffsetFetchResponseGroupTopicPartition{Partition: o.Partition, Offset: o.Offset, LeaderEpoch: o.LeaderEpoch, Metadata: &o.Metadata, ErrorCode: request.CodeOf(o.Err)}
+	return kmsg.OffsetFetchResponseGroupTopicPartition{
+		Partition: o.Partition, Offset: o.Offset, LeaderEpoch: o.LeaderEpoch, Metadata: &o.Metadata,
+		ErrorCode: request.CodeOf(o.Err),
+	}
 }
 
 // allOffsets groups the offsets of a group by topic; got is in the order of topics. A version with

@@ -22,11 +22,10 @@ import (
 // v4  many keys, with an error for each (KIP-699)
 // v5  as v4 (KIP-890); v6 share groups (KIP-932)
 //
-// The coordinator of a group is the node that leads the group's partition of __consumer_offsets.
-// The first request creates that topic, and waits a little for its leaders. If there are none by
-// then the answer is COORDINATOR_NOT_AVAILABLE (15), which clients retry. In one-address mode the
-// answer is the one broker that clients see there. Any node forwards their requests to the
-// coordinator.
+// The coordinator of a group is the node that leads the group's partition of __consumer_offsets. The
+// first request creates that topic, and waits a little for its leaders. If there are none by then the
+// answer is COORDINATOR_NOT_AVAILABLE (15), which clients retry. In proxy mode the answer is the one
+// broker that clients see there. Any node forwards their requests to the coordinator.
 //
 // The same is true for transactional ids, whose topic is __transaction_state. Nodes of an older
 // release know no transactions: while one is registered, that topic can't be created.

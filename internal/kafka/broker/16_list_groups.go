@@ -22,8 +22,7 @@ import (
 // v4  filter by state (KIP-518)
 // v5  filter by type (KIP-848)
 //
-// A node lists the groups that it coordinates. In one-address mode it asks the other coordinators
-// for theirs.
+// A node lists the groups that it coordinates. In proxy mode it asks the other coordinators for theirs.
 
 func init() {
 	serve(api{
@@ -61,7 +60,9 @@ func handleListGroups(b *Broker, ctx context.Context, rc *request.Context, r kms
 }
 
 // groupsAt returns the groups that a node coordinates.
-func (b *Broker) groupsAt(ctx context.Context, rc *request.Context, node int32, req *kmsg.ListGroupsRequest) (groups []kmsg.ListGroupsResponseGroup, err error) {
+func (b *Broker) groupsAt(
+	ctx context.Context, rc *request.Context, node int32, req *kmsg.ListGroupsRequest,
+) (groups []kmsg.ListGroupsResponseGroup, err error) {
 	if node != b.env.Cluster.NodeID() {
 		answer, err := b.askCoordinator(ctx, rc, access.ListPermit, node, b.env.RequestTimeout, req)
 		if err != nil {

@@ -15,9 +15,8 @@ import (
 // v0  the tokens follow as bare frames
 // v1  the tokens follow in SaslAuthenticate
 //
-// Clients that are not logged in are handled in login.go. Here are those that log in again
-// (KIP-368), and those that log in where that is not possible: the answer to them is
-// ILLEGAL_SASL_STATE (34).
+// The initial authentication is in login.go. This file handles re-authentication (KIP-368). Where that
+// is not possible, the response is ILLEGAL_SASL_STATE (34).
 
 func init() {
 	serve(api{

@@ -18,9 +18,9 @@ import (
 // v4  features whose minimum is 0 (KIP-1022)
 // v5  the cluster and the node that the client expects (KIP-1242)
 //
-// If an address now belongs to another node, or to another cluster, than the client expects, the
-// answer is error 129, and the client begins again at its bootstrap servers. In one-address mode
-// any node may be behind the address, so only the cluster is checked.
+// If an address now belongs to another node, or to another cluster, than the client expects, the answer
+// is error 129, and the client begins again at its bootstrap servers. In proxy mode any node may be
+// behind the address, so only the cluster is checked.
 //
 // The answer to an unknown version has version 0, error 35 and exactly one key: that of this API.
 // Clients choose a version from it. franz-go would take a longer list as the final answer.
@@ -34,12 +34,15 @@ func init() {
 }
 
 // features are the supported features. Every cluster has finalized the highest version of each.
-// group.version 1 stands for ConsumerGroupHeartbeat, share.version 2 for share groups with dead
-// letters, streams.version 1 for streams groups, and transaction.version 2 for an epoch for each
+// group.version 1 stands for ConsumerGroupHeartbeat, share.version 2 for share groups with dead-letter
+// queues, streams.version 1 for streams groups, and transaction.version 2 for an epoch for each
 // transaction (KIP-890). A cluster with a node of an older release has no transactions at all
 // (10_find_coordinator.go). metadata.version has no effect here, but consoles derive the cluster's
 // version from it: 33 stands for Kafka 4.4.
-var features = []feature{{"group.version", 0, 1}, {"metadata.version", 7, 33}, {"share.version", 0, 2}, {"streams.version", 0, 1}, {"transaction.version", 0, 2}}
+var features = []feature{
+	{"group.version", 0, 1}, {"metadata.version", 7, 33}, {"share.version", 0, 2}, {"streams.version", 0, 1},
+	{"transaction.version", 0, 2},
+}
 
 type feature struct {
 	name     string

@@ -176,7 +176,8 @@ func createAssignments(in []kmsg.CreateTopicsRequestTopicReplicaAssignment) ([][
 			return nil, request.Coded(kerr.InvalidReplicaAssignment, fmt.Sprintf("Found multiple assignments for partition %d.", a.Partition))
 		}
 		if len(a.Replicas) == 0 {
-			return nil, request.Coded(kerr.InvalidReplicaAssignment, fmt.Sprintf("The manual partition assignment includes an empty replica list for partition %d.", a.Partition))
+			return nil, request.Coded(kerr.InvalidReplicaAssignment,
+				fmt.Sprintf("The manual partition assignment includes an empty replica list for partition %d.", a.Partition))
 		}
 		out[a.Partition] = a.Replicas
 	}

@@ -47,7 +47,10 @@ func handleDeleteRecords(b *Broker, ctx context.Context, rc *request.Context, r 
 	may, restore := withhold[kmsg.DeleteRecordsRequestTopic, kmsg.DeleteRecordsResponseTopic](b, rc, auth.Delete, &req.Topics,
 		func(t *kmsg.DeleteRecordsRequestTopic) (string, bool) { return t.Topic, true })
 	ctx, cancel := b.adminContext(ctx, req.TimeoutMillis)
-	op := &deleteOp{b: b, rc: rc, may: may, asking: clock.Group{Clock: b.env.Clock}, img: b.env.Cluster.Image(), resp: req.ResponseKind().(*kmsg.DeleteRecordsResponse)}
+	op := &deleteOp{
+		b: b, rc: rc, may: may, asking: clock.Group{Clock: b.env.Clock}, img: b.env.Cluster.Image(),
+		resp: req.ResponseKind().(*kmsg.DeleteRecordsResponse),
+	}
 	op.results = make(chan deleted, countDeletes(req)) // with a buffer for every result, so that a late one blocks nothing
 	defer func() {
 		cancel()
@@ -230,7 +233,9 @@ func (op *deleteOp) ask(ctx context.Context, remote *remoteDelete) {
 
 // deletable returns the local leader of a partition whose records may be deleted up to offset. If
 // the error is a NotLeaderError, node is the node to ask, or -1 if there is none.
-func (b *Broker) deletable(rc *request.Context, img *metadata.Image, rt *kmsg.DeleteRecordsRequestTopic, index int32, offset int64) (part request.Partition, node int32, err error) {
+func (b *Broker) deletable(
+	rc *request.Context, img *metadata.Image, rt *kmsg.DeleteRecordsRequestTopic, index int32, offset int64,
+) (part request.Partition, node int32, err error) {
 	t, kerror := topicAsked(rc, img, rt.Topic, &rt.UnknownTags)
 	switch {
 	case kerror != nil || t.Name == metadata.MetadataTopic || index < 0 || int(index) >= len(t.Partitions):

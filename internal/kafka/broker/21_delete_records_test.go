@@ -39,7 +39,8 @@ func TestDeleteRecords(t *testing.T) {
 		req := kmsg.NewPtrDeleteRecordsRequest()
 		req.TimeoutMillis = 3_600_000
 		req.Topics = append(req.Topics,
-			deleteRecords("a", [2]int64{0, 42}, [2]int64{6, -1}, [2]int64{7, -2}, [2]int64{1, 1}, [2]int64{2, 1}, [2]int64{3, 100}, [2]int64{4, 1}, [2]int64{5, 1}, [2]int64{8, 1}, [2]int64{-1, 1}),
+			deleteRecords("a", [2]int64{0, 42}, [2]int64{6, -1}, [2]int64{7, -2}, [2]int64{1, 1},
+				[2]int64{2, 1}, [2]int64{3, 100}, [2]int64{4, 1}, [2]int64{5, 1}, [2]int64{8, 1}, [2]int64{-1, 1}),
 			deleteRecords("missing", [2]int64{0, 1}), deleteRecords("__consumer_offsets", [2]int64{0, 1}), deleteRecords(metadata.MetadataTopic, [2]int64{0, 1}))
 		resp := callAdmin[*kmsg.DeleteRecordsResponse](t, c.broker(t), v, req)
 		want := [][]struct {

@@ -112,7 +112,9 @@ func handleInitProducerID(b *Broker, ctx context.Context, rc *request.Context, r
 // maxTransactionalID bounds a transactional id in bytes.
 const maxTransactionalID = 4096
 
-func (b *Broker) initTransactionalProducer(ctx context.Context, rc *request.Context, req *kmsg.InitProducerIDRequest) (answer kmsg.Response, next producerIdentity, err error) {
+func (b *Broker) initTransactionalProducer(
+	ctx context.Context, rc *request.Context, req *kmsg.InitProducerIDRequest,
+) (answer kmsg.Response, next producerIdentity, err error) {
 	id := *req.TransactionalID
 	if id == "" || len(id) > maxTransactionalID || (req.ProducerID < 0) != (req.ProducerEpoch < 0) {
 		return nil, next, kerr.InvalidRequest

@@ -71,7 +71,11 @@ func handleOffsetForLeaderEpoch(b *Broker, ctx context.Context, rc *request.Cont
 	return resp, nil
 }
 
-func (b *Broker) epochEnd(ctx context.Context, rc *request.Context, may access.Permit, img *metadata.Image, rt *kmsg.OffsetForLeaderEpochRequestTopic, rp *kmsg.OffsetForLeaderEpochRequestTopicPartition, op *kmsg.OffsetForLeaderEpochResponseTopicPartition) *kerr.Error {
+func (b *Broker) epochEnd(
+	ctx context.Context, rc *request.Context, may access.Permit, img *metadata.Image,
+	rt *kmsg.OffsetForLeaderEpochRequestTopic, rp *kmsg.OffsetForLeaderEpochRequestTopicPartition,
+	op *kmsg.OffsetForLeaderEpochResponseTopicPartition,
+) *kerr.Error {
 	at, kerror := b.place(rc, img, rt.Topic, &rt.UnknownTags, rp.Partition)
 	if kerror != nil {
 		return kerror

@@ -62,7 +62,10 @@ func handleAddPartitionsToTxn(b *Broker, ctx context.Context, rc *request.Contex
 // addPartitions adds partitions to one transaction, or verifies that it has them. whole is the
 // client's request, which is forwarded if the coordinator is on another node. It is nil for
 // requests of brokers (v4 and later), which ask the coordinator directly.
-func (b *Broker) addPartitions(ctx context.Context, rc *request.Context, t *kmsg.AddPartitionsToTxnRequestTransaction, whole *kmsg.AddPartitionsToTxnRequest) kmsg.AddPartitionsToTxnResponseTransaction {
+func (b *Broker) addPartitions(
+	ctx context.Context, rc *request.Context, t *kmsg.AddPartitionsToTxnRequestTransaction,
+	whole *kmsg.AddPartitionsToTxnRequest,
+) kmsg.AddPartitionsToTxnResponseTransaction {
 	out := kmsg.AddPartitionsToTxnResponseTransaction{TransactionalID: t.TransactionalID}
 	img := b.env.Cluster.Image()
 	ask := txn.JoinRequest{ID: t.TransactionalID, ProducerID: t.ProducerID, Epoch: t.ProducerEpoch, Verify: t.VerifyOnly}
@@ -146,7 +149,7 @@ func (b *Broker) mayJoin(rc *request.Context, img *metadata.Image, topic string)
 		return nil, kerr.TopicAuthorizationFailed
 	}
 	t, k := request.FindTopic(img, false, topic, [16]byte{})
-	if k == nil && t.Mirror.ReadOnly() && t.Mirror.Stage == metadata.Copying { // Later the batches wait.
+	if k == nil && t.Mirror.ReadOnly() && t.Mirror.Stage == metadata.Copying { // In later stages the batches wait instead.
 		k = kerr.PolicyViolation
 	}
 	return t, k

@@ -71,8 +71,8 @@ func handleWriteTxnMarkers(b *Broker, ctx context.Context, rc *request.Context, 
 	return resp, nil
 }
 
-// endByHand ends a transaction in a partition that this node leads or, in one-address mode, that
-// another one leads.
+// endByHand ends a transaction for an administrator, in a partition that this node leads or, in proxy
+// mode, that another one leads.
 func (b *Broker) endByHand(rc *request.Context, img *metadata.Image, topic string, index int32, e partition.Ending, done func(error)) {
 	t, k := request.FindTopic(img, false, topic, [16]byte{})
 	var p *metadata.Partition

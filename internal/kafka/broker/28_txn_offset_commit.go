@@ -69,7 +69,10 @@ func refusedTxnCommit(t *kmsg.TxnOffsetCommitRequestTopic, k *kerr.Error) kmsg.T
 	return out
 }
 
-func (b *Broker) commitInTransaction(ctx context.Context, rc *request.Context, may access.Permit, img *metadata.Image, req *kmsg.TxnOffsetCommitRequest) *kmsg.TxnOffsetCommitResponse {
+func (b *Broker) commitInTransaction(
+	ctx context.Context, rc *request.Context, may access.Permit, img *metadata.Image,
+	req *kmsg.TxnOffsetCommitRequest,
+) *kmsg.TxnOffsetCommitResponse {
 	answer, err := b.fromCoordinator(ctx, rc, may, req.Group, b.env.RequestTimeout, req)
 	if answer != nil {
 		return answer.(*kmsg.TxnOffsetCommitResponse)

@@ -92,9 +92,12 @@ func handleDescribeConfigs(b *Broker, ctx context.Context, rc *request.Context, 
 	return resp, nil
 }
 
-// configsOfFront asks frontNode for the configs of the broker that clients in one-address mode see.
-// It returns nil if this node must answer.
-func (b *Broker) configsOfFront(ctx context.Context, rc *request.Context, req *kmsg.DescribeConfigsRequest, in *kmsg.DescribeConfigsRequestResource) (*kmsg.DescribeConfigsResponseResource, error) {
+// configsOfFront asks frontNode for the configs of the broker that clients in proxy mode see. It
+// returns nil if this node must answer.
+func (b *Broker) configsOfFront(
+	ctx context.Context, rc *request.Context, req *kmsg.DescribeConfigsRequest,
+	in *kmsg.DescribeConfigsRequestResource,
+) (*kmsg.DescribeConfigsResponseResource, error) {
 	may, err := b.permitCluster(rc, auth.DescribeConfigs)
 	if err != nil {
 		return nil, err

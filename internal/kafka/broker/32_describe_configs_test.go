@@ -38,7 +38,8 @@ func TestDescribeConfigsTopic(t *testing.T) {
 		})
 		req := kmsg.NewPtrDescribeConfigsRequest()
 		req.IncludeSynonyms, req.IncludeDocumentation = true, true
-		req.Resources = append(req.Resources, describeResource(2, "a"), describeResource(2, "a", "retention.ms", "no.such"), describeResource(2, "missing"), describeResource(2, metadata.MetadataTopic))
+		req.Resources = append(req.Resources, describeResource(2, "a"), describeResource(2, "a", "retention.ms", "no.such"),
+			describeResource(2, "missing"), describeResource(2, metadata.MetadataTopic))
 		req.Resources[0].ConfigNames = nil
 		resp := callAdmin[*kmsg.DescribeConfigsResponse](t, c.broker(t), v, req)
 		all, some := resp.Resources[0], resp.Resources[1]
@@ -111,7 +112,8 @@ func TestDescribeConfigsBroker(t *testing.T) {
 		if got := describedValue(t, self, "num.partitions"); *got.Value != "4" || got.Source != 4 || !got.ReadOnly {
 			t.Errorf("num.partitions: %+v", got)
 		}
-		if got := describedValue(t, self, "log.retention.ms"); *got.Value != "7" || got.Source != 2 || got.ReadOnly || len(got.ConfigSynonyms) != 3 || got.ConfigSynonyms[2].Name != "log.retention.hours" {
+		if got := describedValue(t, self, "log.retention.ms"); *got.Value != "7" || got.Source != 2 ||
+			got.ReadOnly || len(got.ConfigSynonyms) != 3 || got.ConfigSynonyms[2].Name != "log.retention.hours" {
 			t.Errorf("log.retention.ms: %+v", got)
 		}
 		if got := describedValue(t, self, "log.retention.minutes"); got.Value != nil || got.Source != 5 {

@@ -24,8 +24,8 @@ import (
 // v5  whether a directory is cordoned, which none is
 //
 // A node describes its own directory; it has only one. Null topics mean all partitions in it.
-// Partitions that are not there are left out, and those that are named twice are listed once.
-// Chronik's own tools also ask for damage and troubles (adminapi.DamagedTag, TroublesTag).
+// Partitions that are not there are left out, and those that are named twice are listed once. Chronik's
+// own tools also ask for corrupt and failed replicas (adminapi.DamagedTag, TroublesTag).
 
 func init() {
 	serve(api{
@@ -145,8 +145,8 @@ func (b *Broker) addLogDirTopic(dir *kmsg.DescribeLogDirsResponseDir, t *metadat
 	}
 }
 
-// troubles lists this node's replicas that do not work, by topic and cause. Dead letters that
-// wait have an entry for each reason.
+// troubles lists this node's failed replicas, by topic and cause. Blocked dead-letter records have an
+// entry for each reason.
 func (b *Broker) troubles(img *metadata.Image) (all []adminapi.Trouble) {
 	letters := b.shares.RefusedLetters()
 	for _, name := range b.sortedTopics(img) {

@@ -12,7 +12,7 @@ import (
 
 // SaslAuthenticate (key 36), 0–2. KIP-152.
 //
-// v1  how long the client may go on before it has to log in again (KIP-368)
+// v1  session lifetime, after which the client must re-authenticate (KIP-368)
 // v2  flexible
 //
 // See SaslHandshake.

@@ -107,7 +107,8 @@ func (b *Broker) newPartitions(t *kmsg.CreatePartitionsRequestTopic) (controller
 	}
 	for i, a := range t.Assignment {
 		if len(a.Replicas) == 0 {
-			return np, request.Coded(kerr.InvalidReplicaAssignment, fmt.Sprintf("The manual partition assignment includes an empty replica list for new partition %d.", i))
+			return np, request.Coded(kerr.InvalidReplicaAssignment,
+				fmt.Sprintf("The manual partition assignment includes an empty replica list for new partition %d.", i))
 		}
 		np.Assignments = append(np.Assignments, a.Replicas)
 	}
@@ -116,7 +117,9 @@ func (b *Broker) newPartitions(t *kmsg.CreatePartitionsRequestTopic) (controller
 	// is checked here, if the topic is known and would grow.
 	if known := b.env.Cluster.Image().Topics.At(t.Topic); known != nil && t.Assignment != nil {
 		if added := int(t.Count) - len(known.Partitions); added > 0 && added != len(t.Assignment) {
-			return np, request.Coded(kerr.InvalidReplicaAssignment, fmt.Sprintf("Attempted to add %d additional partition(s), but only %d assignment(s) were specified.", added, len(t.Assignment)))
+			return np, request.Coded(kerr.InvalidReplicaAssignment,
+				fmt.Sprintf("Attempted to add %d additional partition(s), but only %d assignment(s) were specified.",
+					added, len(t.Assignment)))
 		}
 	}
 	return np, nil

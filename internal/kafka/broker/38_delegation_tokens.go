@@ -20,7 +20,7 @@ import (
 //
 // Delegation tokens are not supported. The server answers like a Kafka cluster without
 // delegation.token.secret.key: DISABLED (61), or REQUEST_NOT_ALLOWED (64) to clients that have not
-// logged in. The APIs exist because some consoles guess the cluster's version from its list of
+// authenticated. The APIs exist because some consoles guess the cluster's version from its list of
 // APIs. Without these four they would take it for older than 1.1.
 
 func init() {

@@ -50,7 +50,9 @@ func (b *Broker) deleteGroup(ctx context.Context, rc *request.Context, id string
 	ask := kmsg.NewPtrDeleteGroupsRequest()
 	ask.SetVersion(rc.Version)
 	ask.Groups = []string{id}
-	answer, err := groupFromCoordinator(b, ctx, rc, may, id, ask, func(r kmsg.Response) []kmsg.DeleteGroupsResponseGroup { return r.(*kmsg.DeleteGroupsResponse).Groups })
+	answer, err := groupFromCoordinator(b, ctx, rc, may, id, ask, func(r kmsg.Response) []kmsg.DeleteGroupsResponseGroup {
+		return r.(*kmsg.DeleteGroupsResponse).Groups
+	})
 	if answer != nil {
 		*out = *answer
 		return

@@ -23,10 +23,10 @@ import (
 // v1  preferred (0) and unclean (1) elections, an error for the whole request
 // v2  flexible
 //
-// A preferred election moves the leadership to the first of a partition's replicas. This node asks
-// the current leader to hand over, and the answer comes when the new leader serves. An unclean
-// election discards replicas for good, which Kafka's tools do not expect. So it is refused unless
-// the request has adminapi.UncleanTag.
+// A preferred election moves the leadership to the first of a partition's replicas. This node asks the
+// current leader to transfer leadership, and the answer comes when the new leader serves. An unclean
+// election discards replicas for good, which Kafka's tools do not expect. So it is refused unless the
+// request has adminapi.UncleanTag.
 
 func init() {
 	serve(api{
@@ -39,8 +39,8 @@ func init() {
 
 // Elections is the part of Config that ElectLeaders uses.
 type Elections struct {
-	// TransferLeadership begins to hand the leadership of a Raft group that is led here to a node.
-	// nil disables ElectLeaders.
+	// TransferLeadership starts a leadership transfer of a Raft group that this node leads. nil disables
+	// ElectLeaders.
 	TransferLeadership func(raftGroup uint64, node int32)
 	// ElectUnclean is recovery.Service.Elect. If it is nil, adminapi.UncleanTag is ignored.
 	ElectUnclean func(ctx context.Context, named map[string][]int32, order adminapi.UncleanOrder) ([]adminapi.UncleanElection, error)
@@ -48,12 +48,12 @@ type Elections struct {
 
 const electPreferred, electUnclean = 0, 1
 
-// transferAttempts is how often a leader is asked to hand over, with Config.LeaderWait for each
-// attempt. Raft gives a transfer up after an election timeout, and does not report that.
+// transferAttempts is how often a leader is asked to transfer leadership, with Config.LeaderWait for
+// each attempt. Raft gives a transfer up after an election timeout, and does not report that.
 const transferAttempts = 3
 
-// maxElections bounds the requests for all partitions at a time. Each keeps memory for every
-// partition. It does not count as an answer's, because an election may take minutes.
+// maxElections limits concurrent requests for all partitions, each of which holds memory for every
+// partition. That memory is not counted as response memory, because an election may take minutes.
 const maxElections = 4
 
 // refuseElection answers a client that may not elect leaders. Version 0 has errors of partitions
@@ -168,17 +168,19 @@ func (b *Broker) elect(ctx context.Context, rc *request.Context, may access.Perm
 	case kind == electUnclean && leader >= 0:
 		return request.Coded(kerr.ElectionNotNeeded, "Leader election not needed for topic partition.")
 	case kind == electUnclean:
-		return request.Coded(kerr.EligibleLeadersNotAvailable, "A leader is elected as soon as a majority of the partition's replicas can be reached. Bring their nodes back, or give them up with chronik cluster elect --unclean.")
+		return request.Coded(kerr.EligibleLeadersNotAvailable, "A leader is elected as soon as a majority "+
+			"of the partition's replicas can be reached. Bring their nodes back, or give them up with chronik cluster elect --unclean.")
 	case leader == preferred:
 		return request.Coded(kerr.ElectionNotNeeded, "Leader election not needed for topic partition.")
 	case !b.env.Cluster.Live(preferred):
 		return request.Coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("The preferred leader, broker %d, can't be reached.", preferred))
 	case b.env.Cluster.Health().IsSick(preferred):
-		return request.Coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("The preferred leader, broker %d, is sick: see chronik cluster status.", preferred))
+		return request.Coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("The preferred leader, broker %d, is degraded: see chronik cluster status.", preferred))
 	case slices.Contains(img.Avoided(), preferred):
-		return request.Coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("The preferred leader, broker %d, lacks a listener of the others.", preferred))
+		return request.Coded(kerr.PreferredLeaderNotAvailable,
+			fmt.Sprintf("The preferred leader, broker %d, lacks a listener that the other brokers have.", preferred))
 	case leader < 0:
-		return request.Coded(kerr.PreferredLeaderNotAvailable, "The partition has no leader that could hand over. Try again when one is elected.")
+		return request.Coded(kerr.PreferredLeaderNotAvailable, "The partition has no leader to transfer leadership from. Try again when one is elected.")
 	}
 	for range transferAttempts {
 		if leader >= 0 {
@@ -202,7 +204,7 @@ func (b *Broker) elect(ctx context.Context, rc *request.Context, may access.Perm
 	return request.Coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("Broker %d did not become the leader in time; it may lag behind.", preferred))
 }
 
-// handOver makes the current leader's node begin the transfer.
+// transferLeadership makes the current leader's node begin the transfer.
 func (b *Broker) handOver(ctx context.Context, rc *request.Context, may access.Permit, leader int32, topic string, p *metadata.Partition, to int32) error {
 	if leader == b.env.Cluster.NodeID() {
 		if b.cfg.TransferLeadership != nil {

@@ -16,9 +16,9 @@ import (
 // v1  flexible
 //
 // Either all changes to a resource are made or none. SET with a null value is error 42. APPEND and
-// SUBTRACT are error 40 for a config that is not a list. The answer comes when every live node
-// knows the change, or after configsVisible. Chronik's own tools also send their orders about
-// backups and links with it (adminapi.BucketTag, adminapi.LinksTag).
+// SUBTRACT are error 40 for a config that is not a list. The answer comes when every live node knows
+// the change, or after configsVisible. Chronik's own tools also send backup and link commands with it
+// (adminapi.BucketTag, adminapi.LinksTag).
 
 func init() {
 	serve(api{

@@ -42,12 +42,14 @@ func TestIncrementalAlterConfigs(t *testing.T) {
 		})
 		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 		req.Resources = append(req.Resources,
-			alterResource(2, "a", configEdit{0, "segment.ms", "7"}, configEdit{1, "retention.ms", "null"}, configEdit{2, "leader.replication.throttled.replicas", "0:1"}),
+			alterResource(2, "a", configEdit{0, "segment.ms", "7"}, configEdit{1, "retention.ms", "null"},
+				configEdit{2, "leader.replication.throttled.replicas", "0:1"}),
 			alterResource(2, "missing", configEdit{0, "segment.ms", "7"}),
 			alterResource(4, "", configEdit{0, "log.retention.ms", "9"}))
 		resp := callAdmin[*kmsg.IncrementalAlterConfigsResponse](t, c.broker(t), v, req)
 		for i, want := range []int16{0, 3, 0} {
-			if got := resp.Resources[i]; got.ErrorCode != want || got.ResourceName != req.Resources[i].ResourceName || got.ResourceType != req.Resources[i].ResourceType {
+			if got := resp.Resources[i]; got.ErrorCode != want || got.ResourceName != req.Resources[i].ResourceName ||
+				got.ResourceType != req.Resources[i].ResourceType {
 				t.Errorf("resource %d: %+v, want code %d", i, got, want)
 			}
 		}
@@ -55,7 +57,8 @@ func TestIncrementalAlterConfigs(t *testing.T) {
 		if got := c.Image().Topics.At("a").Configs; !maps.Equal(got, want) {
 			t.Errorf("set on the topic: %v, want %v", got, want)
 		}
-		if len(c.alters) != 1 || len(c.alters[0]) != 3 || c.alters[0][0].Replace || c.alters[0][2].Resource != (controller.Resource{Type: controller.ResourceBroker}) {
+		if len(c.alters) != 1 || len(c.alters[0]) != 3 || c.alters[0][0].Replace ||
+			c.alters[0][2].Resource != (controller.Resource{Type: controller.ResourceBroker}) {
 			t.Errorf("the controller was asked %+v", c.alters)
 		}
 	})

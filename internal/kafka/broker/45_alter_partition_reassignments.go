@@ -38,7 +38,9 @@ func handleAlterPartitionReassignments(b *Broker, ctx context.Context, rc *reque
 		for _, t := range req.Topics {
 			out := kmsg.AlterPartitionAssignmentsResponseTopic{Topic: t.Topic}
 			for _, p := range t.Partitions {
-				out.Partitions = append(out.Partitions, kmsg.AlterPartitionAssignmentsResponseTopicPartition{Partition: p.Partition, ErrorCode: resp.ErrorCode, ErrorMessage: resp.ErrorMessage})
+				out.Partitions = append(out.Partitions, kmsg.AlterPartitionAssignmentsResponseTopicPartition{
+					Partition: p.Partition, ErrorCode: resp.ErrorCode, ErrorMessage: resp.ErrorMessage,
+				})
 			}
 			resp.Topics = append(resp.Topics, out)
 		}

@@ -42,7 +42,9 @@ func handleOffsetDelete(b *Broker, ctx context.Context, rc *request.Context, r k
 		restore(&resp.Topics, func(t *kmsg.OffsetDeleteRequestTopic) kmsg.OffsetDeleteResponseTopic {
 			out := kmsg.OffsetDeleteResponseTopic{Topic: t.Topic}
 			for i := range t.Partitions {
-				out.Partitions = append(out.Partitions, kmsg.OffsetDeleteResponseTopicPartition{Partition: t.Partitions[i].Partition, ErrorCode: kerr.TopicAuthorizationFailed.Code})
+				out.Partitions = append(out.Partitions, kmsg.OffsetDeleteResponseTopicPartition{
+					Partition: t.Partitions[i].Partition, ErrorCode: kerr.TopicAuthorizationFailed.Code,
+				})
 			}
 			return out
 		})

@@ -145,7 +145,8 @@ func checkQuotaFilter(components []kmsg.DescribeClientQuotasRequestComponent) er
 		}
 	}
 	if seen["ip"] && len(seen) > 1 {
-		return request.Coded(kerr.InvalidRequest, "Invalid entity filter component combination, IP filter component should not be used with user or clientId filter component.")
+		return request.Coded(kerr.InvalidRequest, "Invalid entity filter component combination, "+
+			"IP filter component should not be used with user or clientId filter component.")
 	}
 	return nil
 }

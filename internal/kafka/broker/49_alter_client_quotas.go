@@ -109,7 +109,8 @@ func quotaChanges(in *kmsg.AlterClientQuotasRequestEntry, seen map[quota.Entity]
 		case done[k]:
 			return nil, request.Coded(kerr.InvalidRequest, "Duplicate quota key "+op.Key)
 		case !op.Remove && op.Value == 0:
-			return nil, request.Coded(kerr.InvalidRequest, fmt.Sprintf("%s is 0, and must be above 0: remove the quota to have no limit, or use ACLs to keep a client out", k))
+			return nil, request.Coded(kerr.InvalidRequest,
+				fmt.Sprintf("%s is 0, and must be above 0: remove the quota to have no limit, or use ACLs to keep a client out", k))
 		}
 		done[k], out[i] = true, quota.Change{Entity: e, Kind: k}
 		if !op.Remove {

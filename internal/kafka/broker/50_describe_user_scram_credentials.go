@@ -17,7 +17,7 @@ import (
 
 // DescribeUserScramCredentials (key 50), 0. KIP-554.
 //
-// The answer says by which mechanisms users can log in, and nothing of their passwords. Without
+// The answer says by which mechanisms users can authenticate, and nothing of their passwords. Without
 // names it has all users. Chronik's own tools also compare a password with it (adminapi.PasswordTag).
 
 func init() {
@@ -55,7 +55,9 @@ func handleDescribeUserSCRAMCredentials(b *Broker, ctx context.Context, rc *requ
 		out.User = name
 		switch {
 		case times[name] > 1:
-			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, request.Coded(kerr.DuplicateResource, "Cannot describe SCRAM credentials for the same user twice in a single request: "+name))
+			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc,
+				request.Coded(kerr.DuplicateResource,
+					"Cannot describe SCRAM credentials for the same user twice in a single request: "+name))
 		case !users.Has(name):
 			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, request.Coded(kerr.ResourceNotFound, "Attempt to describe a user credential that does not exist: "+name))
 		default:

@@ -20,7 +20,7 @@ import (
 // change. A user whose last credential is deleted is gone: its connections are closed at their next
 // request.
 //
-// Unlike in Kafka, a credential that replaces another ends the user's credential for the other
+// Unlike in Kafka, a credential that replaces another deletes the user's credential for the other
 // mechanism, which has the old password.
 
 func init() {
@@ -71,7 +71,7 @@ func handleAlterUserSCRAMCredentials(b *Broker, ctx context.Context, rc *request
 		defer log.end()
 		for i, c := range ask {
 			if errs[c.User] = results[i].Err; results[i].Err == nil {
-				// The controller ends the others if the change replaces a credential, and keeps
+				// The controller deletes the user's other credentials if the change replaces a credential, and keeps
 				// them if it adds one.
 				others := slices.DeleteFunc(b.env.Cluster.Image().Users.Mechanisms(c.User), func(m auth.Mechanism) bool { return m == c.Mechanism })
 				log.Info("a user's credential was changed", "user", c.User, "mechanism", c.Mechanism, "deleted", c.Credential == nil, "unchanged", others)

@@ -25,10 +25,10 @@ import (
 // v1  when the leader last heard from each replica, and when the replica last had everything
 // v2  directory ids, nodes and error messages
 //
-// Only the quorum of the metadata log is described. Its offsets are Raft indexes, and end offsets
-// are exclusive, as in Kafka. Every node takes the request and asks the leader, because only the
-// leader knows the progress of the replicas. Chronik's own tools also ask for the nodes that wait
-// with a new data directory (adminapi.ClaimsTag), and for undecided changes
+// Only the quorum of the metadata log is described. Its offsets are Raft indexes, and end offsets are
+// exclusive, as in Kafka. Every node takes the request and asks the leader, because only the leader
+// knows the progress of the replicas. Chronik's own tools also ask for the nodes that wait with a new
+// data directory (adminapi.ClaimsTag), and for metadata changes that are not known to be committed
 // (adminapi.UndecidedTag).
 
 func init() {

@@ -17,7 +17,7 @@ import (
 // v1  validation only, and the type of upgrade (KIP-778)
 // v2  no results for each feature
 //
-// Every cluster has the highest version of each feature that its nodes know, and never goes back.
+// Every cluster has the highest version of each feature that its nodes know, and is never downgraded.
 // So a request succeeds only if it asks for just that. One error stands for all.
 
 func init() {
@@ -48,7 +48,8 @@ func handleUpdateFeatures(b *Broker, _ context.Context, rc *request.Context, r k
 
 func checkFeature(u *kmsg.UpdateFeaturesRequestFeatureUpdate) error {
 	refuse := func(format string, args ...any) error {
-		return request.Coded(kerr.InvalidUpdateVersion, fmt.Sprintf("Invalid update version %d for feature %.100s. ", u.MaxVersionLevel, u.Feature)+fmt.Sprintf(format, args...))
+		return request.Coded(kerr.InvalidUpdateVersion,
+			fmt.Sprintf("Invalid update version %d for feature %.100s. ", u.MaxVersionLevel, u.Feature)+fmt.Sprintf(format, args...))
 	}
 	for _, f := range features {
 		switch {
@@ -57,7 +58,7 @@ func checkFeature(u *kmsg.UpdateFeaturesRequestFeatureUpdate) error {
 		case u.MaxVersionLevel > f.max || u.MaxVersionLevel < f.min:
 			return refuse("The nodes support versions %d-%d.", f.min, f.max)
 		case u.MaxVersionLevel < f.max:
-			return refuse("The cluster has version %d, and can't go back.", f.max)
+			return refuse("The cluster has version %d, and can't be downgraded.", f.max)
 		}
 		return nil
 	}

@@ -18,8 +18,8 @@ import (
 // v1  endpoint type (KIP-919): 1 for brokers, 2 for controllers, which have no endpoint here
 // v2  fenced brokers if the client asks for them (KIP-1073)
 //
-// In one-address mode there is one broker, as in Metadata. Chronik's own tools also ask for the
-// listeners that some nodes lack, and about the bucket, links and dead letters (package adminapi).
+// In proxy mode there is one broker, as in Metadata. Chronik's own tools also ask for the listeners
+// that some nodes lack, and about object storage, links and dead-letter records (package adminapi).
 
 func init() {
 	serve(api{
@@ -37,7 +37,8 @@ func handleDescribeCluster(b *Broker, ctx context.Context, rc *request.Context, 
 	case rc.Version < 1 || req.EndpointType == 1:
 		resp.EndpointType = 1
 	case req.EndpointType == 2:
-		return b.failDescribeCluster(rc, resp, request.Coded(kerr.MismatchedEndpointType, "The request was sent to an endpoint of the wrong type: this one is for brokers, and there is none for controllers."))
+		return b.failDescribeCluster(rc, resp, request.Coded(kerr.MismatchedEndpointType,
+			"The request was sent to an endpoint of the wrong type: this one is for brokers, and there is none for controllers."))
 	default:
 		return b.failDescribeCluster(rc, resp, request.Coded(kerr.UnsupportedEndpointType, "Unsupported endpoint type."))
 	}

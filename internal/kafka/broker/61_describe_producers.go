@@ -17,9 +17,9 @@ import (
 
 // DescribeProducers (key 61), 0. KIP-664.
 //
-// Every replica answers from its applied state, as in Kafka. In one-address mode this node asks the
-// leader. The timestamp is the largest in the producer's last batch, or -1 if an earlier release of
-// Chronik applied that batch.
+// Every replica answers from its applied state, as in Kafka. In proxy mode this node asks the leader.
+// The timestamp is the largest in the producer's last batch, or -1 if an earlier release of Chronik
+// applied that batch.
 
 func init() {
 	serve(api{
@@ -71,7 +71,10 @@ const producerBytes = 100
 
 // describeProducers describes the producers of a partition, and returns the memory that they take
 // in the answer. It leaves them out if that alone exceeds MaxAnswerBytes.
-func (b *Broker) describeProducers(ctx context.Context, rc *request.Context, may access.Permit, img *metadata.Image, rt *kmsg.DescribeProducersRequestTopic, index int32, out *kmsg.DescribeProducersResponseTopicPartition) (size int64) {
+func (b *Broker) describeProducers(
+	ctx context.Context, rc *request.Context, may access.Permit, img *metadata.Image,
+	rt *kmsg.DescribeProducersRequestTopic, index int32, out *kmsg.DescribeProducersResponseTopicPartition,
+) (size int64) {
 	out.Partition = index
 	if err := controller.CheckTopicName(rt.Topic); err != nil {
 		out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
@@ -100,7 +103,10 @@ func (b *Broker) describeProducers(ctx context.Context, rc *request.Context, may
 }
 
 // describeProducersAt asks the node that leads the partition.
-func (b *Broker) describeProducersAt(ctx context.Context, rc *request.Context, may access.Permit, at *place, out *kmsg.DescribeProducersResponseTopicPartition) {
+func (b *Broker) describeProducersAt(
+	ctx context.Context, rc *request.Context, may access.Permit, at *place,
+	out *kmsg.DescribeProducersResponseTopicPartition,
+) {
 	req := kmsg.NewPtrDescribeProducersRequest()
 	req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: at.topic.Name, Partitions: []int32{out.Partition}}}
 	bind(&req.Topics[0].UnknownTags, at.topic)

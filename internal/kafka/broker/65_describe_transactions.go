@@ -47,8 +47,12 @@ func handleDescribeTransactions(b *Broker, ctx context.Context, rc *request.Cont
 	})
 }
 
-// describeTransaction describes one id. outdated says that the metadata may lack txn.Topic wrongly.
-func (b *Broker) describeTransaction(ctx context.Context, rc *request.Context, id string, outdated bool, out *kmsg.DescribeTransactionsResponseTransactionState) error {
+// describeTransaction describes one id. outdated says that txn.Topic may exist although this node's
+// metadata lacks it.
+func (b *Broker) describeTransaction(
+	ctx context.Context, rc *request.Context, id string, outdated bool,
+	out *kmsg.DescribeTransactionsResponseTransactionState,
+) error {
 	may := b.guard.Permit(rc.Subject, auth.Describe, auth.TransactionalID, id)
 	switch {
 	case !may.Given():

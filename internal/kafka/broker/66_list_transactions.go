@@ -23,8 +23,8 @@ import (
 // v1  filter by duration (KIP-994)
 // v2  filter by a regular expression (KIP-1152)
 //
-// Every node lists the transactional ids that it coordinates. In one-address mode this node asks
-// the other coordinators. As in Kafka, the answer names the states in the filter that do not exist.
+// Every node lists the transactional ids that it coordinates. In proxy mode this node asks the other
+// coordinators. As in Kafka, the answer names the states in the filter that do not exist.
 
 func init() {
 	serve(api{

@@ -95,8 +95,8 @@ func quickConsumerGroupHeartbeat(rc *request.Context, r kmsg.Request) bool {
 	return answeredHere(rc, r) && req.MemberEpoch > 0 && req.Topics == nil && req.SubscribedTopicNames == nil && req.SubscribedTopicRegex == nil
 }
 
-// groupRefusal is refusal without the messages that Kafka leaves out: those of errors that end when
-// the client finds the coordinator.
+// groupRefusal is Env.Refusal without a message for errors that make the client look up the
+// coordinator, as in Kafka.
 func (b *Broker) groupRefusal(rc *request.Context, err error) (code int16, message *string) {
 	code, message = b.env.Refusal(rc, err)
 	switch code {

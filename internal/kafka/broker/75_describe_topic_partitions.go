@@ -117,8 +117,8 @@ func page(img *metadata.Image, names []string, shown func(string) bool, partitio
 	return in, topics
 }
 
-// withholdDescribed takes the topics from a request that the client may not describe, and returns
-// the answers for them. They have no topic ids, as if the topics did not exist.
+// withholdDescribed removes the topics that the client may not describe from a request, and returns
+// their error entries. These have no topic ids, as if the topics did not exist.
 func (b *Broker) withholdDescribed(rc *request.Context, req *kmsg.DescribeTopicPartitionsRequest) (refused []kmsg.DescribeTopicPartitionsResponseTopic) {
 	if rc.Policy == nil {
 		return nil

@@ -44,7 +44,9 @@ func handleShareGroupHeartbeat(b *Broker, ctx context.Context, rc *request.Conte
 	return b.env.ReserveBuilt(ctx, rc, resp, size)
 }
 
-func (b *Broker) shareHeartbeat(ctx context.Context, rc *request.Context, req *kmsg.ShareGroupHeartbeatRequest) (_ *kmsg.ShareGroupHeartbeatResponse, err error) {
+func (b *Broker) shareHeartbeat(
+	ctx context.Context, rc *request.Context, req *kmsg.ShareGroupHeartbeatRequest,
+) (_ *kmsg.ShareGroupHeartbeatResponse, err error) {
 	hidden := func(topic string) bool { return !b.guard.May(rc.Subject, auth.Describe, auth.Topic, topic) }
 	var proxied kmsg.Response
 	switch {

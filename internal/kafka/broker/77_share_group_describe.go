@@ -79,7 +79,10 @@ func (b *Broker) describeShareGroup(ctx context.Context, rc *request.Context, id
 
 // shareDescription returns this node's description of a share group. If another node must be asked
 // instead, it returns nil and sets out to that node's answer. See groupFromCoordinator.
-func shareDescription[G any](b *Broker, ctx context.Context, rc *request.Context, id string, ask kmsg.Request, out *G, groups func(kmsg.Response) []G) (*share.Description, error) {
+func shareDescription[G any](
+	b *Broker, ctx context.Context, rc *request.Context, id string, ask kmsg.Request, out *G,
+	groups func(kmsg.Response) []G,
+) (*share.Description, error) {
 	may := b.guard.Permit(rc.Subject, auth.Describe, auth.Group, id)
 	if !may.Given() {
 		return nil, kerr.GroupAuthorizationFailed

@@ -14,10 +14,9 @@ import (
 //
 // v2  a strict limit of records (KIP-1206), and renewal of locks (KIP-1222)
 //
-// A member of a share group acknowledges records, and gets further ones locked for it. The session
-// and the acks take effect in the first stage, which also ends the session's long poll. A request
-// with acks does not wait for records, because the client's callbacks wait for its answer.
-// BatchSize has no effect.
+// A member of a share group acknowledges records, and acquires more. The session and the acks take
+// effect in the first stage, which also ends the session's long poll. A request with acks does not wait
+// for records, because the client's callbacks wait for its answer. BatchSize has no effect.
 func init() {
 	serve(api{
 		key: 78, min: 1, max: 2, start: startShareFetch, handle: handleShareFetch,

@@ -58,7 +58,9 @@ func handleStreamsGroupHeartbeat(b *Broker, ctx context.Context, rc *request.Con
 // builtBytes estimates the memory of an answer with many kinds of lists, decoded and encoded.
 func builtBytes(resp kmsg.Response) int { return 4 * len(resp.AppendTo(nil)) }
 
-func (b *Broker) streamsHeartbeat(ctx context.Context, rc *request.Context, req *kmsg.StreamsGroupHeartbeatRequest) (*kmsg.StreamsGroupHeartbeatResponse, error) {
+func (b *Broker) streamsHeartbeat(
+	ctx context.Context, rc *request.Context, req *kmsg.StreamsGroupHeartbeatRequest,
+) (*kmsg.StreamsGroupHeartbeatResponse, error) {
 	if req.Topology != nil && b.guard.Sees(rc.Subject, auth.Read, auth.Group, req.Group) { // memberRequest logs the decision.
 		if err := b.checkStreamsTopics(rc, streams.TopicsOf(req.Topology)); err != nil {
 			return nil, err
@@ -126,7 +128,7 @@ func (b *Broker) createStreamsTopics(ctx context.Context, rc *request.Context, t
 	if rc.FromPeer && rc.Who != nil {
 		rc.Policy = b.guard.Policy() // The client's node could not know which topics to check.
 	} else if rc.FromPeer && b.guard.HidesTopics() {
-		return errors.New("the client's node does not enforce permissions yet")
+		return errors.New("the client's node does not enforce ACLs yet")
 	}
 	var ask []controller.NewTopic
 	for _, t := range topics {

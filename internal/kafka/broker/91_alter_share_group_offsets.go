@@ -16,8 +16,8 @@ import (
 
 // AlterShareGroupOffsets (key 91), 0. KIP-932.
 //
-// A share group without members begins anew at the given offsets. It forgets what it has accepted
-// there, and the delivery counts. A group that does not exist is created.
+// It resets an empty share group to the given offsets, which discards the acknowledgements and delivery
+// counts in these partitions. A group that does not exist is created.
 func init() {
 	serve(api{
 		key: 91, min: 0, max: 0, handle: handleAlterShareGroupOffsets,
@@ -55,12 +55,16 @@ func handleAlterShareGroupOffsets(b *Broker, ctx context.Context, rc *request.Co
 func notAltered(t *kmsg.AlterShareGroupOffsetsRequestTopic, k *kerr.Error) kmsg.AlterShareGroupOffsetsResponseTopic {
 	out := kmsg.AlterShareGroupOffsetsResponseTopic{Topic: t.Topic}
 	for _, p := range t.Partitions {
-		out.Partitions = append(out.Partitions, kmsg.AlterShareGroupOffsetsResponseTopicPartition{Partition: p.Partition, ErrorCode: k.Code, ErrorMessage: &k.Description})
+		out.Partitions = append(out.Partitions, kmsg.AlterShareGroupOffsetsResponseTopicPartition{
+			Partition: p.Partition, ErrorCode: k.Code, ErrorMessage: &k.Description,
+		})
 	}
 	return out
 }
 
-func (b *Broker) alterStarts(ctx context.Context, rc *request.Context, req *kmsg.AlterShareGroupOffsetsRequest) (topics []kmsg.AlterShareGroupOffsetsResponseTopic, _ error) {
+func (b *Broker) alterStarts(
+	ctx context.Context, rc *request.Context, req *kmsg.AlterShareGroupOffsetsRequest,
+) (topics []kmsg.AlterShareGroupOffsetsResponseTopic, _ error) {
 	img := b.env.Cluster.Image()
 	var changes []group.ShareChange
 	places := map[consumer.Partition]int{} // in changes; the last mention of a partition counts

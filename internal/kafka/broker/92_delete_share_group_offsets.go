@@ -14,8 +14,8 @@ import (
 
 // DeleteShareGroupOffsets (key 92), 0. KIP-932.
 //
-// A share group without members forgets topics. Its next subscription to one begins where
-// share.auto.offset.reset says.
+// It deletes an empty share group's offsets for some topics. The group's next subscription to one
+// begins where share.auto.offset.reset says.
 func init() {
 	serve(api{
 		key: 92, min: 0, max: 0, handle: handleDeleteShareGroupOffsets,
@@ -42,7 +42,9 @@ func handleDeleteShareGroupOffsets(b *Broker, ctx context.Context, rc *request.C
 	return resp, nil
 }
 
-func (b *Broker) deleteStarts(ctx context.Context, rc *request.Context, req *kmsg.DeleteShareGroupOffsetsRequest) (*kmsg.DeleteShareGroupOffsetsResponse, error) {
+func (b *Broker) deleteStarts(
+	ctx context.Context, rc *request.Context, req *kmsg.DeleteShareGroupOffsetsRequest,
+) (*kmsg.DeleteShareGroupOffsetsResponse, error) {
 	may := b.guard.Permit(rc.Subject, auth.Delete, auth.Group, req.GroupID)
 	if !may.Given() {
 		return nil, kerr.GroupAuthorizationFailed
@@ -55,7 +57,9 @@ func (b *Broker) deleteStarts(ctx context.Context, rc *request.Context, req *kms
 	for _, t := range req.Topics {
 		names[t.Topic] = true
 	}
-	deleted, err := request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func([]share.Topic, error)) { b.cfg.Groups.DeleteShareOffsets(req.GroupID, names, done) })
+	deleted, err := request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func([]share.Topic, error)) {
+		b.cfg.Groups.DeleteShareOffsets(req.GroupID, names, done)
+	})
 	if err != nil {
 		return nil, err
 	}

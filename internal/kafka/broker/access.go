@@ -13,8 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
-// Package access decides what a client may do. This file has the permissions that APIs declare, and
-// turns refusals into Kafka's errors.
+// Package access authorizes requests. This file has the permissions that APIs declare, and maps denials
+// to Kafka errors.
 
 // need is a permission that an API asks for: an operation on resources of a type. The API's handler
 // checks it for each resource that a request names.
@@ -23,7 +23,7 @@ type need struct {
 	on auth.ResourceType
 }
 
-// checkAccess refuses an API that names no access while there is a policy.
+// checkAccess rejects an API that declares no permissions while ACLs are enabled.
 func (a *api) checkAccess(p *auth.Policy) error {
 	if p != nil && a.access == nil {
 		return fmt.Errorf("%w: API key %d declares no permissions, and ACLs are enforced", errRequest, a.key)
@@ -47,12 +47,13 @@ func (b *Broker) permitCluster(rc *request.Context, op auth.Operation) (access.P
 		return may, nil
 	}
 	if rc.Policy.AllowUncovered && op != auth.Describe && op != auth.DescribeConfigs {
-		return access.Permit{}, request.Coded(kerr.ClusterAuthorizationFailed, fmt.Sprintf("Only super users, and users with an ACL that allows %s on the cluster, may do this.", op))
+		return access.Permit{}, request.Coded(kerr.ClusterAuthorizationFailed,
+			fmt.Sprintf("Only super users, and users with an ACL that allows %s on the cluster, may do this.", op))
 	}
 	return access.Permit{}, kerr.ClusterAuthorizationFailed
 }
 
-// clusterOperationBits is operationBits for the cluster. It is empty for a client that may not
+// clusterOperationBits is Guard.OperationBits for the cluster. It is empty for a client that may not
 // describe the cluster.
 func (b *Broker) clusterOperationBits(rc *request.Context) int32 {
 	if !b.guard.May(rc.Subject, auth.Describe, auth.Cluster, auth.ClusterName) {
@@ -89,7 +90,9 @@ func withheldFor(img *metadata.Image, byID bool, name string, id [16]byte) *kerr
 // withhold removes the topics that the client may not use from a request (access.Withhold). restore
 // inserts a refusal for each removed topic into the answer, which must have one element for each
 // remaining topic, in order.
-func withhold[Q, A any](b *Broker, rc *request.Context, op auth.Operation, topics *[]Q, name func(*Q) (name string, known bool)) (left access.Permit, restore func(answers *[]A, refuse func(*Q) A)) {
+func withhold[Q, A any](
+	b *Broker, rc *request.Context, op auth.Operation, topics *[]Q, name func(*Q) (name string, known bool),
+) (left access.Permit, restore func(answers *[]A, refuse func(*Q) A)) {
 	all := *topics
 	left, refused := access.Withhold(b.guard, rc.Subject, op, topics, name)
 	if refused == nil {
@@ -115,7 +118,7 @@ func withhold[Q, A any](b *Broker, rc *request.Context, op auth.Operation, topic
 // that do not come by Kafka's protocol.
 func (b *Broker) Guard() *access.Guard { return b.guard }
 
-// errMutations refuses a change of topics.
+// errMutations rejects a topic change that exceeds the controller mutation quota (KIP-599).
 var errMutations = request.Coded(kerr.ThrottlingQuotaExceeded, "The throttling quota has been exceeded.")
 
 // mayMutate returns errMutations if the client has used up its quota for the creation and deletion

@@ -16,7 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
-// This file checks changes of the configs that decide who may do what.
+// This file validates changes to the authorization configs.
 
 // accessAfter returns the settings that a change of the configs for all brokers leads to.
 func (b *Broker) accessAfter(img *metadata.Image, a alteration) (access.Settings, error) {
@@ -33,8 +33,8 @@ func (b *Broker) accessAfter(img *metadata.Image, a alteration) (access.Settings
 var accessConfigs = []string{config.AuthorizerMode, config.SuperUsers, config.AllowWithoutACL}
 
 // keepingAccessConfigs turns a replacement of the configs for all brokers into edits that keep the
-// accessConfigs that it omits. Kafka's clients do not know them, and would turn ACLs off. A
-// client that names one of them takes access away by omitting the others, so only the mode stays.
+// accessConfigs that it omits. Kafka's clients do not know them, and would turn ACLs off. A client that
+// names one of them revokes access by omitting the others, so only the mode stays.
 //
 // keepOnly also removes configs that are set while the request is on its way. The edits name the
 // present ones, because a leader of an earlier release ignores keepOnly.
@@ -74,9 +74,9 @@ func (a alteration) withoutAccessConfigs() alteration {
 	return a
 }
 
-// checkLockOut refuses two kinds of changes to the authorization configs. While ACLs are enforced,
-// it refuses any change by a client that is not a super user, because the client could make itself
-// one. It also refuses a change that the client could not take back afterwards.
+// checkLockOut refuses two kinds of changes to the authorization configs. While ACLs are enforced, it
+// refuses any change by a client that is not a super user, because the client could make itself one. It
+// also refuses a change that the client could not undo afterwards.
 func (b *Broker) checkLockOut(rc *request.Context, img *metadata.Image, a alteration) error {
 	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" || rc.Who == nil {
 		return nil
@@ -94,8 +94,8 @@ func (b *Broker) checkLockOut(rc *request.Context, img *metadata.Image, a altera
 	if s, err := b.accessAfter(img, a); err != nil {
 		return err
 	} else if s.Mode == config.AuthorizerEnforce && !s.SuperUsers()[rc.Who.Principal] {
-		return request.Coded(kerr.InvalidRequest, fmt.Sprintf("ACLs can be enforced only by a super user, and %s would be none. "+
-			"Log in as a user in super.users, or add this one.", rc.Who.Principal))
+		return request.Coded(kerr.InvalidRequest, fmt.Sprintf("ACLs can be enforced only by a super user, and %s would not be one. "+
+			"Authenticate as a user in super.users, or add this one.", rc.Who.Principal))
 	}
 	return nil
 }

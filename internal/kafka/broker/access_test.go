@@ -26,7 +26,8 @@ import (
 func (f *fleet) allow(user string, op auth.Operation, kind auth.ResourceType, prefix string) {
 	f.editImage(func(img *metadata.Image) {
 		img.ACLs = img.ACLs.With([]auth.ACL{{
-			Resource: auth.Resource{Type: kind, Name: prefix, Pattern: auth.Prefixed}, Principal: auth.User(user), Host: auth.Wildcard, Operation: op, Permission: auth.Allow,
+			Resource: auth.Resource{Type: kind, Name: prefix, Pattern: auth.Prefixed}, Principal: auth.User(user),
+			Host: auth.Wildcard, Operation: op, Permission: auth.Allow,
 		}}, nil)
 	})
 }
@@ -205,7 +206,8 @@ func BenchmarkPermissionOfAConnection(b *testing.B) {
 	var acls []auth.ACL
 	for i := range 10_000 {
 		acls = append(acls, auth.ACL{
-			Resource: auth.Resource{Type: auth.Topic, Name: fmt.Sprint("topic-", i), Pattern: auth.Literal}, Principal: "User:a", Host: auth.Wildcard, Operation: auth.Write, Permission: auth.Allow,
+			Resource:  auth.Resource{Type: auth.Topic, Name: fmt.Sprint("topic-", i), Pattern: auth.Literal},
+			Principal: "User:a", Host: auth.Wildcard, Operation: auth.Write, Permission: auth.Allow,
 		})
 	}
 	f := newDryFleet(b, 1)
@@ -244,17 +246,20 @@ func TestRefusalsAndGrantsAreLogged(t *testing.T) {
 	c = f.nodes[1].dial(t, "sasl")
 	c.loginPlain("alice", "guess")
 	c.closed()
-	if err := f.nodes[1].saslClient(t, scram.Auth{User: "bob", Pass: "guess"}.AsSha256Mechanism()).Ping(bounded(t)); !errors.Is(err, kerr.SaslAuthenticationFailed) {
+	if err := f.nodes[1].saslClient(t,
+		scram.Auth{User: "bob", Pass: "guess"}.AsSha256Mechanism()).Ping(bounded(t)); !errors.Is(err, kerr.SaslAuthenticationFailed) {
 		t.Fatal(err)
 	}
 	c = f.nodes[1].dial(t, "sasl")
 	c.handshake(1, "GSSAPI")
 	c.closed()
 	for _, want := range []string{
-		`level=DEBUG msg="a request was allowed" principal=User:alice host=127.0.0.1 operation=Read resource=Topic name=orders reason="Allow User:alice to Read on Topic ord*"`,
+		`level=DEBUG msg="a request was allowed" principal=User:alice host=127.0.0.1 ` +
+			`operation=Read resource=Topic name=orders reason="Allow User:alice to Read on Topic ord*"`,
 		`level=WARN msg="a request was refused" principal=User:alice host=127.0.0.1 operation=Write resource=Topic name=orders reason="no ACL allows it"`,
 		`level=WARN msg="a login was refused" principal=User:alice host=127.0.0.1 operation=Login resource=Listener name=sasl reason="PLAIN: invalid credentials"`,
-		`level=WARN msg="a login was refused" principal=User:bob host=127.0.0.1 operation=Login resource=Listener name=sasl reason="SCRAM-SHA-256: invalid credentials"`,
+		`level=WARN msg="a login was refused" principal=User:bob host=127.0.0.1 ` +
+			`operation=Login resource=Listener name=sasl reason="SCRAM-SHA-256: invalid credentials"`,
 		`level=WARN msg="a login was refused" principal="" host=127.0.0.1 operation=Login resource=Listener name=sasl reason="the client wants the mechanism`,
 	} {
 		until(t, want, func() bool { return strings.Contains(log.String(), want) })

@@ -14,8 +14,8 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
-// This file has the code that the APIs of ACLs and users share. ACLs can be described and changed
-// while they are enforced or on trial.
+// This file has the code that the APIs of ACLs and users share. ACLs can be described and changed while
+// they are enforced or in trial mode.
 
 // errNoAuthorizer refuses every ACL that should be created or deleted while ACLs are off.
 var errNoAuthorizer = request.Coded(kerr.SecurityDisabled, "No Authorizer is configured.")
@@ -37,16 +37,19 @@ func (b *Broker) mayChangeACLs(rc *request.Context) error {
 	return b.mayCluster(rc, auth.Alter)
 }
 
-// refuseToGovern logs and returns a refusal for a rule that is no ACL.
+// denyByRule logs and returns a denial that comes from a built-in rule instead of an ACL.
 func (b *Broker) refuseToGovern(rc *request.Context, op auth.Operation, rule string) error {
-	b.cfg.Audit.Refused(auth.Attempt{Principal: rc.Who.Principal, Host: rc.Who.Host, Operation: op.String(), Resource: auth.Cluster.String(), Name: auth.ClusterName},
+	b.cfg.Audit.Refused(auth.Attempt{
+		Principal: rc.Who.Principal, Host: rc.Who.Host, Operation: op.String(), Resource: auth.Cluster.String(),
+		Name: auth.ClusterName,
+	},
 		false, func() string { return rule })
 	return request.Coded(kerr.ClusterAuthorizationFailed, rule)
 }
 
 // mayChangeUsers returns a function with the error for a change of a user's credentials, or nil. A
-// client that sets the password of a super user can log in as that user, so only super users may do
-// it. The configs that a node was started with can make a user a super user on that node only.
+// client that sets the password of a super user can authenticate as that user, so only super users may
+// do it. The configs that a node was started with can make a user a super user on that node only.
 func (b *Broker) mayChangeUsers(ctx context.Context, rc *request.Context) func(user string) error {
 	if err := b.mayCluster(rc, auth.Alter); err != nil {
 		return func(string) error { return err }

@@ -27,16 +27,17 @@ func (b *Broker) adminContext(ctx context.Context, millis int32) (context.Contex
 	return clock.WithTimeout(ctx, b.env.Clock, min(d, maxAdminWait))
 }
 
-// awaitTopics is AwaitTopics for an answer that comes in any case.
+// awaitTopics is like AwaitTopics, but only logs a timeout, because the client gets its response either
+// way.
 func (b *Broker) awaitTopics(ctx context.Context, index uint64, topics []string) {
 	if ready, err := b.topicsReady(ctx, index, topics); err != nil {
 		b.env.Logger.Warn("topics were created, but not every leader or node was ready in time", "topics", len(topics), "ready", ready, "index", index, "error", err)
 	}
 }
 
-// AwaitTopics waits until the images of all sound nodes have reached index and every partition of
-// the topics has a live leader. It does not wait for a topic that has been deleted. If ctx ends
-// first, the error says how far it was.
+// AwaitTopics waits until the images of all healthy nodes have reached index and every partition of the
+// topics has a live leader. It does not wait for a topic that has been deleted. If ctx ends first, the
+// error says how far it was.
 func (b *Broker) AwaitTopics(ctx context.Context, index uint64, topics []string) error {
 	if ready, err := b.topicsReady(ctx, index, topics); err != nil {
 		return fmt.Errorf("%d of %d topics were ready on all nodes (metadata at %d): %w", ready, len(topics), index, err)
@@ -71,7 +72,7 @@ func (b *Broker) topicsReady(ctx context.Context, index uint64, topics []string)
 	return topic, err
 }
 
-// imagesAt says whether the images of this node and of all nodes that count have reached index.
+// imagesAt says whether the images of this node and of all nodes selected by counts have reached index.
 func (b *Broker) imagesAt(img *metadata.Image, index uint64, counts func(request.Cluster, int32) bool) bool {
 	if img.Index < index {
 		return false
@@ -84,14 +85,14 @@ func (b *Broker) imagesAt(img *metadata.Image, index uint64, counts func(request
 	return true
 }
 
-// awaitImages waits until the images of all sound nodes have reached index, or until ctx ends.
+// awaitImages waits until the images of all healthy nodes have reached index, or until ctx ends.
 func (b *Broker) awaitImages(ctx context.Context, index uint64) {
 	b.awaitImagesOf(ctx, index, request.Sound)
 }
 
-// awaitPermissions is awaitImages for a change of who may do what. It waits for sick nodes too, because
-// they still serve the clients that ask them. Only configsVisible ends the wait, because the answer says
-// that the change counts.
+// awaitPermissions is awaitImages for an authorization change. It waits for degraded nodes too, because
+// they still serve connected clients. Only configsVisible ends the wait early, because the response
+// tells the client that the change is in effect.
 func (b *Broker) awaitPermissions(ctx context.Context, index uint64) {
 	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), b.env.Clock, configsVisible)
 	defer cancel()

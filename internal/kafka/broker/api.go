@@ -94,6 +94,5 @@ func lookupAPI(key, version int16) *api {
 // answerShape returns the shape of the answers of an API that nodes ask each other for.
 func answerShape(key int16) *wire.Shape { return apis[key].answer }
 
-// answeredHere is the quick of an API that this node answers by itself. Only in one-address mode
-// may it have to ask another node.
+// answeredHere implements api.quick for an API that this node handles locally, except in proxy mode.
 func answeredHere(rc *request.Context, _ kmsg.Request) bool { return !rc.Mode.OneAddress }

@@ -55,8 +55,12 @@ func TestClientsLogInByToken(t *testing.T) {
 		t.Errorf("somebody without permission: %v", err)
 	}
 	expired := p.Token(tokenstest.Claims("billing", time.Now().Add(-time.Hour), time.Minute))
-	for what, a := range map[string]oauth.Auth{"sasl.oauthbearer.expected.issuer": {Token: foreignToken(p)}, "it expired at": {Token: expired}, `that of the user \"billing\"`: {Token: good, Zid: "root"}} {
-		if err := f.nodes[1].saslClient(t, a.AsMechanism()).Ping(bounded(t)); err == nil || strings.Contains(err.Error(), "issuer") || strings.Contains(err.Error(), "billing") {
+	for what, a := range map[string]oauth.Auth{
+		"sasl.oauthbearer.expected.issuer": {Token: foreignToken(p)}, "it expired at": {Token: expired},
+		`that of the user \"billing\"`: {Token: good, Zid: "root"},
+	} {
+		if err := f.nodes[1].saslClient(t, a.AsMechanism()).Ping(bounded(t)); err == nil ||
+			strings.Contains(err.Error(), "issuer") || strings.Contains(err.Error(), "billing") {
 			t.Errorf("%s: %v", what, err)
 		}
 		if !strings.Contains(log.String(), what) {

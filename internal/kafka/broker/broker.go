@@ -24,13 +24,13 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/sharefetch"
 )
 
-// Storage is what a Broker knows of the places that hold its node's records.
+// Storage gives a Broker access to its node's data directory, backups and links.
 type Storage struct {
 	// DataDir is described by DescribeLogDirs, which answers with an error if it is nil.
 	DataDir DataDir
 	// Trouble, which may be nil, says why this node's replica of a partition does not work.
 	Trouble func(*metadata.Partition) (cause adminapi.Cause, detail string)
-	// Backups is nil for a node without a bucket. Otherwise DownloadWait returns
+	// Backups is nil for a node without object storage. Otherwise DownloadWait returns
 	// remote.fetch.max.wait.ms.
 	Backups      Backups
 	DownloadWait func() time.Duration
@@ -46,10 +46,10 @@ type Config struct {
 	Forwarder  Forwarder
 	Clock      clock.Clock
 	Logger     *slog.Logger
-	// Audit logs refused requests and logins; by default it writes to Logger.
+	// Audit logs denied requests and authentication failures; by default it writes to Logger.
 	Audit *auth.Audit
-	// Tokens checks a token of OAUTHBEARER at a time, and returns whose it is and when it expires.
-	// Nil disables the mechanism.
+	// Tokens validates an OAUTHBEARER token at the time now, and returns its user and expiry. Nil disables
+	// the mechanism.
 	Tokens func(ctx context.Context, token string, now time.Time) (user string, expires time.Time, err error)
 	// Registerer registers the metrics; nil disables that.
 	Registerer prometheus.Registerer
@@ -111,14 +111,14 @@ type Config struct {
 	// FetchSessionPartitions bounds the number of partitions in all sessions together; default
 	// 500,000.
 	FetchSessions, FetchSessionPartitions int
-	// Confirm returns nil once this node's metadata has everything that was decided, on any node,
-	// before the call. nil says that it always has.
+	// Confirm returns nil once this node's metadata includes every change committed before the call. If
+	// Confirm is nil, the metadata is always considered current.
 	Confirm func(ctx context.Context) error
-	// Schemas is needed for topics that demand a schema.
+	// Schemas is needed for topics with schema validation.
 	Schemas produce.Schemas
 	// RequireVersion is that of the controller. nil says that all nodes run this release.
 	RequireVersion func(ctx context.Context, version uint32) error
-	// PermissionAge bounds how old the metadata may be by which requests are allowed; default 30 s.
+	// PermissionAge is the maximum age of the metadata used for authorization; default 30 s.
 	PermissionAge time.Duration
 	// LeaderChangeAge is how long after a leader change this node forwards misdirected requests,
 	// before it tells clients the new leader; default 5 s.

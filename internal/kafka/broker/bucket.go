@@ -13,7 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
-// Backups answers the requests of Chronik's own tools about the bucket (adminapi.BucketTag).
+// Backups answers the requests of Chronik's own tools about object storage (adminapi.BucketTag).
 type Backups interface {
 	Status(ctx context.Context, q adminapi.BucketQuery) adminapi.BucketStatus
 	Execute(ctx context.Context, cmd adminapi.BucketCommand) error
@@ -21,7 +21,8 @@ type Backups interface {
 	PreviewRestore(ctx context.Context, cmd adminapi.BucketCommand) ([]adminapi.Expiry, error)
 }
 
-// describeBucket answers the query in the tags of a request, if there are a query and a bucket.
+// describeBucket answers the query in the tags of a request, if there is one and object storage is
+// configured.
 func (b *Broker) describeBucket(ctx context.Context, rc *request.Context, from, to *kmsg.Tags) {
 	if !adminapi.Has(from, adminapi.BucketTag) || b.cfg.Backups == nil || !b.guard.Sees(rc.Subject, auth.Describe, auth.Cluster, auth.ClusterName) {
 		return

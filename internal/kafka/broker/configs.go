@@ -65,7 +65,8 @@ func entryValue(e config.Entry) *string {
 var errGroupWithoutName = request.Coded(kerr.InvalidRequest, "The group's name must not be empty.")
 
 func unsupportedResource(t kmsg.ConfigResourceType) error {
-	return request.Coded(kerr.InvalidRequest, fmt.Sprintf("Configs of resource type %d (%s) are not supported: only topics, brokers and groups have configs", int8(t), t))
+	return request.Coded(kerr.InvalidRequest,
+		fmt.Sprintf("Configs of resource type %d (%s) are not supported: only topics, brokers and groups have configs", int8(t), t))
 }
 
 // alteration has the changes to one resource. replace says that its other configs return to their
@@ -93,7 +94,7 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *request.Context, changes 
 	count := make(map[resource]int, len(changes))
 	for i := range changes {
 		a := &changes[i]
-		// A drain is for a node, whose id may have been removed, and not for the one broker.
+		// A drain names a real node, whose id may have been removed, and not the virtual broker of proxy mode.
 		drains := !a.replace && slices.ContainsFunc(a.edits, func(e config.Op) bool { return e.Name == config.Drain })
 		if a.kind == kmsg.ConfigResourceTypeBroker && !drains {
 			a.name = b.nodeNamed(rc, img, a.name)
@@ -178,8 +179,7 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *request.Context, changes 
 	return errs
 }
 
-// mayKeepJobs refuses a client that lets a group keep records in a topic whose retention it may not
-// change.
+// mayKeepJobs denies setting config.ShareKeep for a topic whose retention the client may not change.
 func (b *Broker) mayKeepJobs(rc *request.Context, a alteration) error {
 	for _, e := range a.edits {
 		if e.Name != config.ShareKeep || e.Kind == config.OpDelete || e.Value == nil {
@@ -208,7 +208,7 @@ func (b *Broker) warnInert(a alteration) {
 // caveats are the warnings about values of configs that one request has logged.
 type caveats map[string]bool
 
-// of warns about the new values of a topic or a broker that are not obeyed as they are.
+// of logs a warning for each new topic or broker config value that is not applied exactly as set.
 func (warned caveats) of(log *slog.Logger, resource string, before, after map[string]string) {
 	for _, name := range slices.Sorted(maps.Keys(after)) {
 		caveat := cmp.Or(config.Topics.Caveat(name, after[name]), config.Brokers.Caveat(name, after[name]))

@@ -45,7 +45,7 @@ type (
 // Connect starts a connection; it implements server.Handler. begin is called on one goroutine. The
 // functions that it returns are called in the same order, on that goroutine or on another.
 //
-// login is not nil on a SASL listener: it takes the client's frames until the client has logged in.
+// login is not nil on a SASL listener: it takes the client's frames until the client has authenticated.
 // hold is called before each frame is read, and waits while the client has used up a quota.
 func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFunc, hold func(context.Context), closed func()) {
 	c := &conn{b: b, mode: b.listenerMode(client.Listener), remote: client.Remote, socket: client.Socket, produce: b.produce.Connect()}
@@ -54,7 +54,7 @@ func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFu
 	}
 	c.standing.opened = b.env.Clock.Now()
 	c.session = b.guard.Connect(client)
-	// The HTTP servers log the logins of the private listeners.
+	// The HTTP servers log authentications for the private listeners.
 	if client.Certificate != "" && !c.mode.Private() {
 		c.session.LogCertificate()
 	}
@@ -132,7 +132,8 @@ func notServed(key, version int16, rest []byte) error {
 	if version > a.max {
 		remedy = "let the client ask the server for its versions, or set the version of its broker to 4.4"
 	}
-	return fmt.Errorf("%w: client %q asks for version %d of %s (API key %d), and this server has versions %d to %d: %s", errRequest, client, version, request.APIName(key), key, a.min, a.max, remedy)
+	return fmt.Errorf("%w: client %q asks for version %d of %s (API key %d), and this server has versions %d to %d: %s",
+		errRequest, client, version, request.APIName(key), key, a.min, a.max, remedy)
 }
 
 // call is one request, from its first stage to its answer.
@@ -220,7 +221,7 @@ func (c *call) finish(ctx context.Context) ([]payload.Part, func(), error) {
 	return parts, func() { release(); b.env.ReleaseAbove(rc, 0) }, nil
 }
 
-// errAbandoned ends a connection without an answer, and without a line in the log.
+// errAbandoned closes a connection without a response or a log message.
 var errAbandoned = fmt.Errorf("the client has given up its request: %w", net.ErrClosed)
 
 // administers says whether the API creates, alters or deletes something.

@@ -21,8 +21,8 @@ import (
 // socket: the node that serves the page answers them itself, or sends them to the node that they
 // are for. Either node checks the person's permissions.
 
-// nodesOwn are the APIs that this node answers in the place of an older one from its own state. All
-// others are about partitions, groups and transactions.
+// localAPIs are the APIs that this node answers from its own state on behalf of a node of an older
+// release. All others are about partitions, groups and transactions.
 var nodesOwn = []kmsg.Key{kmsg.Metadata, kmsg.FindCoordinator, kmsg.DescribeCluster, kmsg.DescribeTopicPartitions, kmsg.DescribeConfigs, kmsg.DescribeQuorum}
 
 // listenerMode returns the mode of a listener.
@@ -33,9 +33,9 @@ func (b *Broker) listenerMode(name string) request.ListenerConfig {
 	return mode
 }
 
-// AnswerConsole has a node answer a request of the person in as: a user that has logged in, the
-// owner of a certificate, or anonymous. The request has the form of Kafka's protocol, without its
-// size, and so has the answer.
+// AnswerConsole runs a console request on a node, with the identity in as: an authenticated user, a
+// certificate's subject, or anonymous. Request and response are Kafka protocol frames without the size
+// prefix.
 func (b *Broker) AnswerConsole(ctx context.Context, node int32, as auth.Connection, frame []byte) ([]byte, error) {
 	as.Listener = request.ConsoleListener
 	if node == b.env.Cluster.NodeID() {
@@ -50,12 +50,13 @@ func (b *Broker) AnswerConsole(ctx context.Context, node int32, as auth.Connecti
 		}
 		return b.answerConsole(ctx, as, frame)
 	}
-	if as.User != "" { // only this node can tell whether the login has ended
+	if as.User != "" { // only this node can tell whether the console session has ended
 		if err := b.guard.AwaitCurrent(ctx); err != nil {
 			return nil, err
 		}
 	}
-	return b.env.Forwarder.Call(ctx, node, rpc.MethodConsole, proxy.AppendPerson(nil, proxy.Person{User: as.User, Certificate: as.Certificate, Host: auth.HostOf(as.Remote).String()}, frame))
+	return b.env.Forwarder.Call(ctx, node, rpc.MethodConsole,
+		proxy.AppendPerson(nil, proxy.Person{User: as.User, Certificate: as.Certificate, Host: auth.HostOf(as.Remote).String()}, frame))
 }
 
 // ConsoleReaches returns an error if a node can't answer requests of this node's console now.

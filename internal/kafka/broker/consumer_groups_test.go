@@ -46,7 +46,8 @@ func consumerGroup(t *testing.T, c *client, topic *metadata.Topic, id string, v 
 	d.Groups, d.IncludeAuthorizedOperations = []string{id, idOf(1, "none-")}, true
 	resp := ask[*kmsg.ConsumerGroupDescribeResponse](c, v, d)
 	g, none := resp.Groups[0], resp.Groups[1]
-	if g.ErrorCode != 0 || g.State != "Stable" || g.Epoch != 2 || g.AssignmentEpoch != 2 || g.AssignorName != "uniform" || g.AuthorizedOperations != groupOperations ||
+	if g.ErrorCode != 0 || g.State != "Stable" || g.Epoch != 2 || g.AssignmentEpoch != 2 ||
+		g.AssignorName != "uniform" || g.AuthorizedOperations != groupOperations ||
 		len(g.Members) != 1 || none.ErrorCode != 69 || none.ErrorMessage == nil {
 		t.Fatalf("%+v", resp)
 	}

@@ -61,7 +61,8 @@ func TestACutOffNodeGivesNothingAway(t *testing.T) {
 	if resp := ask[*kmsg.ProduceResponse](writer, 9, produceReq(topic, 0, batch(t, "secret", 1), 1)); resp.Topics[0].Partitions[0].ErrorCode != 0 {
 		t.Fatalf("%+v", resp)
 	}
-	if got := recv[*kmsg.FetchResponse](waiting, corr, req).Topics[0].Partitions[0]; got.ErrorCode != kerr.NotLeaderForPartition.Code || len(got.RecordBatches) > 0 {
+	if got := recv[*kmsg.FetchResponse](waiting, corr,
+		req).Topics[0].Partitions[0]; got.ErrorCode != kerr.NotLeaderForPartition.Code || len(got.RecordBatches) > 0 {
 		t.Errorf("a fetch that waited gets error %d and %d bytes", got.ErrorCode, len(got.RecordBatches))
 	}
 	login := f.nodes[1].dial(t, "sasl")
@@ -109,7 +110,12 @@ func TestProducersOutlastACutOffNode(t *testing.T) {
 			f.set(config.AuthorizerMode, config.AuthorizerEnforce)
 			addr := f.nodes[1].srv.Addr(listener).String()
 			dial := func(context.Context, string, string) (net.Conn, error) { return net.Dial("tcp", addr) }
-			f.setNode(metadata.Node{ID: 1, Endpoints: []metadata.Endpoint{{Listener: "sasl", Host: "127.0.0.1", Port: int32(f.nodes[1].srv.Addr("sasl").(*net.TCPAddr).Port)}}})
+			f.setNode(metadata.Node{
+				ID: 1,
+				Endpoints: []metadata.Endpoint{
+					{Listener: "sasl", Host: "127.0.0.1", Port: int32(f.nodes[1].srv.Addr("sasl").(*net.TCPAddr).Port)},
+				},
+			})
 			opts := []kgo.Opt{
 				kgo.SeedBrokers(addr), kgo.Dialer(dial), kgo.DisableIdempotentWrite(),
 				kgo.MetadataMinAge(10 * time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return time.Millisecond }),

@@ -50,7 +50,10 @@ func TestDescribeLogDirs(t *testing.T) {
 		if v >= 4 && (d.TotalBytes != 1000 || d.UsableBytes != 400) {
 			t.Errorf("volume %d, %d", d.TotalBytes, d.UsableBytes)
 		}
-		req.Topics = []kmsg.DescribeLogDirsRequestTopic{{Topic: "b", Partitions: []int32{1, 7}}, {Topic: "elsewhere", Partitions: []int32{0}}, {Topic: "none", Partitions: []int32{0}}}
+		req.Topics = []kmsg.DescribeLogDirsRequestTopic{
+			{Topic: "b", Partitions: []int32{1, 7}}, {Topic: "elsewhere", Partitions: []int32{0}},
+			{Topic: "none", Partitions: []int32{0}},
+		}
 		resp = callAdmin[*kmsg.DescribeLogDirsResponse](t, b, v, req)
 		if d := resp.Dirs[0]; len(d.Topics) != 1 || len(d.Topics[0].Partitions) != 1 || d.Topics[0].Partitions[0].Partition != 1 {
 			t.Errorf("%+v", d.Topics)
@@ -72,10 +75,14 @@ func TestDescribeProducersOfAnyReplica(t *testing.T) {
 	c.edit(func(img *metadata.Image) { c.addTopic(img, "a", 3, 1) })
 	c.parts["a/0"], c.parts["a/1"] = &adminPartition{leader: true}, &adminPartition{}
 	req := kmsg.NewPtrDescribeProducersRequest()
-	req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: "a", Partitions: []int32{0, 1, 2, 3}}, {Topic: "none", Partitions: []int32{0}}, {Topic: "a b", Partitions: []int32{0}}}
+	req.Topics = []kmsg.DescribeProducersRequestTopic{
+		{Topic: "a", Partitions: []int32{0, 1, 2, 3}}, {Topic: "none", Partitions: []int32{0}},
+		{Topic: "a b", Partitions: []int32{0}},
+	}
 	resp := callAdmin[*kmsg.DescribeProducersResponse](t, c.broker(t), 0, req)
 	ps := resp.Topics[0].Partitions
-	if len(ps) != 4 || len(ps[0].ActiveProducers) != 1 || ps[0].ActiveProducers[0].ProducerID != 9 || ps[0].ActiveProducers[0].LastSequence != 41 || ps[0].ActiveProducers[0].LastTimestamp != 1234 {
+	if len(ps) != 4 || len(ps[0].ActiveProducers) != 1 || ps[0].ActiveProducers[0].ProducerID != 9 ||
+		ps[0].ActiveProducers[0].LastSequence != 41 || ps[0].ActiveProducers[0].LastTimestamp != 1234 {
 		t.Fatalf("%+v", ps)
 	}
 	for i, want := range []int16{0, 0, 6, 3} {
@@ -180,10 +187,12 @@ func TestDescribeQuorum(t *testing.T) {
 			p.CurrentVoters[1].LogEndOffset != 9 || p.Observers[0].LogEndOffset != -1 {
 			t.Errorf("%+v", p)
 		}
-		if a, b := p.CurrentVoters[0], p.CurrentVoters[1]; v >= 1 && (a.LastFetchTimestamp != 5000 || a.LastCaughtUpTimestamp != 4000 || b.LastFetchTimestamp != -1 || b.LastCaughtUpTimestamp != -1) {
+		if a, b := p.CurrentVoters[0], p.CurrentVoters[1]; v >= 1 && (a.LastFetchTimestamp != 5000 ||
+			a.LastCaughtUpTimestamp != 4000 || b.LastFetchTimestamp != -1 || b.LastCaughtUpTimestamp != -1) {
 			t.Errorf("times: %+v %+v", a, b)
 		}
-		if v >= 2 && (len(resp.Nodes) != 2 || p.CurrentVoters[1].ReplicaDirectoryID != [16]byte{7} || resp.Nodes[1].Listeners[0].Host != "host2" || resp.Nodes[1].Listeners[0].Port != 5001) {
+		if v >= 2 && (len(resp.Nodes) != 2 || p.CurrentVoters[1].ReplicaDirectoryID != [16]byte{7} ||
+			resp.Nodes[1].Listeners[0].Host != "host2" || resp.Nodes[1].Listeners[0].Port != 5001) {
 			t.Errorf("%+v %+v", p.CurrentVoters, resp.Nodes)
 		}
 		for _, r := range []*kmsg.DescribeQuorumResponse{ask("other", 0), ask(metadata.MetadataTopic, 1), ask(metadata.MetadataTopic, 0, 1)} {
@@ -212,7 +221,8 @@ func TestListConfigResources(t *testing.T) {
 		want  int
 		code  int16
 	}{
-		"v0 is client metrics": {0, nil, 0, 0}, "all": {1, nil, 7, 0}, "groups": {1, []int8{32}, 2, 0}, "topics": {1, []int8{2}, 2, 0}, "brokers": {1, []int8{4, 4}, 3, 0},
+		"v0 is client metrics": {0, nil, 0, 0}, "all": {1, nil, 7, 0}, "groups": {1, []int8{32}, 2, 0},
+		"topics": {1, []int8{2}, 2, 0}, "brokers": {1, []int8{4, 4}, 3, 0},
 		"none of that type": {1, []int8{8, 16}, 0, 0}, "no such type": {1, []int8{2, 5}, 0, 35},
 	} {
 		req := kmsg.NewPtrListConfigResourcesRequest()

@@ -1,9 +1,10 @@
-// Package broker answers Kafka requests. Each API has a file, whose name begins with the API's key.
+// Package broker implements the Kafka protocol APIs. Each API has a file, whose name begins with the
+// API's key.
 //
 // internal/kafka/server passes on a request in two stages:
 //
 //  1. The first runs on the connection's reader, in the order of the requests. It checks the client's
-//     login, and decodes the request. An API whose requests must take effect in order, such as
+//     authentication, and decodes the request. An API whose requests must take effect in order, such as
 //     Produce, does that part of its work here too.
 //  2. The second runs on the connection's writer, in the same order. It may wait, and every wait is
 //     bounded.
@@ -16,25 +17,24 @@
 // An API's file has its versions, the shape of its requests, its permissions and its handler. To add
 // an API, add such a file and its test. Code that several APIs use is in
 //   - shared.go: nodes, replicas and lists of topics;
-//   - access.go: permissions, and the errors for those that are missing;
+//   - access.go: authorization checks and their errors;
 //   - admin.go: requests that change the cluster's metadata;
-//   - configs.go: configs of topics, brokers and groups;
+//   - configs.go: topic, broker and group configs;
 //   - groups.go and transactions.go: the coordinators;
 //   - peer.go: requests that other nodes forward for their clients.
 //
-// The packages beside this one do not know the Broker. Three of them do the work of the APIs that
-// carry records, and own their state:
+// The sibling packages do not depend on Broker. Three of them do the work of the APIs that carry
+// records, and own their state:
 //   - produce, for Produce;
 //   - fetch, for Fetch;
 //   - sharefetch, for ShareFetch and ShareAcknowledge.
 //
 // These serve all APIs:
-//   - request has a request's context, Kafka's error codes, and the ways to wait and to ask another
-//     node;
-//   - access has logins, permissions and quotas;
+//   - request has a request's context, Kafka's error codes, and helpers for waiting and forwarding;
+//   - access has authentication, authorization and quotas;
 //   - proxy sends batches and requests to other nodes, and keeps batches in order;
-//   - capacity bounds the memory of requests and answers;
+//   - capacity bounds the memory of requests and responses;
 //   - wire checks the form of a request before it is decoded.
 //
-// Tests that send Kafka requests are in this package, also those of the packages beside it.
+// Tests that send Kafka requests are in this package, including those for the sibling packages.
 package broker

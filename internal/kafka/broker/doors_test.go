@@ -25,7 +25,7 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/server"
 )
 
-// door is a connection to a node through a listener of one mode.
+// listenerConn is a connection to a node through a listener of one mode.
 type door struct {
 	*client
 	node *fleetNode
@@ -47,9 +47,9 @@ func (d *door) ask(version int16, req kmsg.Request) ([]byte, bool) {
 	return body, err == nil
 }
 
-// openDoors opens a listener of every mode on every node: with TLS, with logins, with both and with
+// connectToListeners opens a listener of every mode on every node: with TLS, with logins, with both and with
 // neither, at the nodes' own addresses and at one address for all. Where clients must say who they
-// are, the doors are those of alice.
+// are, the connections are those of alice.
 func (f *fleet) openDoors(t *testing.T) (doors []*door) {
 	t.Helper()
 	ca := certstest.New(t, "ca")

@@ -21,9 +21,9 @@ type PartitionEnd struct {
 	Start, End int64
 }
 
-// FindEnds fills in where partitions end, which their leaders know. It asks each other node once.
-// Unlike ListOffsets it asks no quorum, so that the Raft groups of idle partitions sleep on, and
-// the answer may be a little old.
+// FindEnds fills in the end offsets of partitions, with one request to each other node that leads some.
+// Unlike ListOffsets it does not confirm leadership with a quorum, so idle Raft groups stay quiescent,
+// and the result may be slightly stale.
 func (b *Broker) FindEnds(ctx context.Context, all []PartitionEnd) {
 	img := b.env.Cluster.Image()
 	asked := map[int32]map[string][]*PartitionEnd{} // by node and topic

@@ -354,7 +354,8 @@ func TestFetchNamesTheNewLeader(t *testing.T) {
 			}
 			continue
 		}
-		if p.CurrentLeader.LeaderID != 2 || p.CurrentLeader.LeaderEpoch != 3 || len(resp.Brokers) != 1 || resp.Brokers[0].NodeID != 2 || resp.Brokers[0].Port != f.img.Nodes[2].KafkaPort {
+		if p.CurrentLeader.LeaderID != 2 || p.CurrentLeader.LeaderEpoch != 3 || len(resp.Brokers) != 1 ||
+			resp.Brokers[0].NodeID != 2 || resp.Brokers[0].Port != f.img.Nodes[2].KafkaPort {
 			t.Errorf("v%d: %+v %+v", v, p.CurrentLeader, resp.Brokers)
 		}
 	}

@@ -119,8 +119,9 @@ func TestLargeAnswersOfOtherNodesCount(t *testing.T) {
 			Members: slices.Repeat([]kmsg.DescribeGroupsResponseGroupMember{{ClientID: text}}, items)}}}},
 		{&kmsg.ConsumerGroupDescribeRequest{Groups: []string{"g"}}, &kmsg.ConsumerGroupDescribeResponse{Groups: []kmsg.ConsumerGroupDescribeResponseGroup{{
 			Members: slices.Repeat([]kmsg.ConsumerGroupDescribeResponseGroupMember{{SubscribedTopics: []string{text}}}, items)}}}},
-		{&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"x"}}, &kmsg.DescribeTransactionsResponse{TransactionStates: []kmsg.DescribeTransactionsResponseTransactionState{{
-			Topics: slices.Repeat([]kmsg.DescribeTransactionsResponseTransactionStateTopic{{Topic: text}}, items)}}}},
+		{&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"x"}},
+			&kmsg.DescribeTransactionsResponse{TransactionStates: []kmsg.DescribeTransactionsResponseTransactionState{{
+				Topics: slices.Repeat([]kmsg.DescribeTransactionsResponseTransactionStateTopic{{Topic: text}}, items)}}}},
 		{&kmsg.DescribeLogDirsRequest{Version: 1}, &kmsg.DescribeLogDirsResponse{Dirs: []kmsg.DescribeLogDirsResponseDir{{
 			Topics: slices.Repeat([]kmsg.DescribeLogDirsResponseDirTopic{{Topic: text}}, items)}}}},
 		{&kmsg.ListGroupsRequest{}, &kmsg.ListGroupsResponse{Groups: slices.Repeat([]kmsg.ListGroupsResponseGroup{{Group: text}}, items)}},
@@ -240,7 +241,10 @@ func TestAnAnswerThatIsTooLargeToForwardIsLogged(t *testing.T) {
 	})
 	var log bytes.Buffer
 	n.b.env.Logger = slog.New(slog.NewTextHandler(&log, nil))
-	req := &kmsg.OffsetFetchRequest{Version: 7, Group: id, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: make([]int32, transport.MaxBodyBytes/4000+1)}}}
+	req := &kmsg.OffsetFetchRequest{
+		Version: 7, Group: id,
+		Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: make([]int32, transport.MaxBodyBytes/4000+1)}},
+	}
 	if _, err := f.nodes[1].b.env.AskPeer(t.Context(), access.OwnPermit, 2, req); err == nil || !strings.Contains(log.String(), "ask for less") {
 		t.Errorf("%v, and the log has %q", err, log.String())
 	}
@@ -305,8 +309,9 @@ func TestNoPermissionFollowsFromTheSilenceOfANode(t *testing.T) {
 		t.Errorf("an operator sets a password: error %d", got)
 	}
 	f.set(config.AuthorizerMode, config.AuthorizerTrial)
-	req := &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: true, Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker,
-		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: config.AuthorizerMode, Value: kmsg.StringPtr(config.AuthorizerEnforce)}}}}}
+	req := &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: true,
+		Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker,
+			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: config.AuthorizerMode, Value: kmsg.StringPtr(config.AuthorizerEnforce)}}}}}
 	root := login("root")
 	if got := ask[*kmsg.IncrementalAlterConfigsResponse](root, 1, req).Resources[0].ErrorCode; got != kerr.RequestTimedOut.Code {
 		t.Errorf("ACLs are enforced: error %d", got)

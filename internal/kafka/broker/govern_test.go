@@ -52,7 +52,10 @@ func TestOnlySuperUsersChangeSuperUsers(t *testing.T) {
 		img.BrokerConfigs = map[int32]map[string]string{-1: img.BrokerConfigs[-1], 2: {config.SuperUsers: "User:rescue"}}
 	})
 	operator, root := login("operator"), login("root")
-	for user, want := range map[string]int16{"billing": 0, "new": 0, "root": kerr.ClusterAuthorizationFailed.Code, "rescue": kerr.ClusterAuthorizationFailed.Code} {
+	for user, want := range map[string]int16{
+		"billing": 0, "new": 0, "root": kerr.ClusterAuthorizationFailed.Code,
+		"rescue": kerr.ClusterAuthorizationFailed.Code,
+	} {
 		if got := operator.setPassword(user); got != want {
 			t.Errorf("an operator sets the password of %s: error %d", user, got)
 		}
@@ -69,7 +72,10 @@ func TestNobodyChangesUsersOrACLsForLackOfARule(t *testing.T) {
 	c := login("stranger")
 	createACL := func(c *client) int16 {
 		req := kmsg.NewPtrCreateACLsRequest()
-		req.Creations = []kmsg.CreateACLsRequestCreation{{ResourceType: 4, ResourceName: auth.ClusterName, ResourcePatternType: 3, Principal: "User:operator", Host: "*", Operation: 7, PermissionType: 3}}
+		req.Creations = []kmsg.CreateACLsRequestCreation{
+			{ResourceType: 4, ResourceName: auth.ClusterName, ResourcePatternType: 3, Principal: "User:operator",
+				Host: "*", Operation: 7, PermissionType: 3},
+		}
 		return ask[*kmsg.CreateACLsResponse](c, 3, req).Results[0].ErrorCode
 	}
 	deleteACLs := func(c *client) int16 {

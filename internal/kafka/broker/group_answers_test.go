@@ -40,7 +40,8 @@ func TestAllPartsOfGroupsAnswersCount(t *testing.T) {
 	}{
 		{&kmsg.ListGroupsRequest{}, &kmsg.ListGroupsResponse{Groups: slices.Repeat([]kmsg.ListGroupsResponseGroup{{ProtocolType: text}}, 3)}},
 		{&kmsg.DescribeGroupsRequest{Groups: ids}, classic(kmsg.DescribeGroupsResponseGroup{ProtocolType: text, Protocol: text})},
-		{&kmsg.DescribeGroupsRequest{Version: 4, Groups: ids}, classic(kmsg.DescribeGroupsResponseGroup{Members: []kmsg.DescribeGroupsResponseGroupMember{{InstanceID: &text}}})},
+		{&kmsg.DescribeGroupsRequest{Version: 4, Groups: ids},
+			classic(kmsg.DescribeGroupsResponseGroup{Members: []kmsg.DescribeGroupsResponseGroupMember{{InstanceID: &text}}})},
 		{&kmsg.ConsumerGroupDescribeRequest{Groups: ids}, consumer(kmsg.ConsumerGroupDescribeResponseGroupMember{InstanceID: &text, RackID: &text})},
 		{&kmsg.JoinGroupRequest{Group: "g"}, &kmsg.JoinGroupResponse{Members: []kmsg.JoinGroupResponseMember{{ProtocolMetadata: large}}}},
 		{&kmsg.SyncGroupRequest{Group: "g"}, &kmsg.SyncGroupResponse{MemberAssignment: large}},

@@ -39,7 +39,9 @@ func (b *Broker) offsetsPartition(img *metadata.Image, id string) *metadata.Part
 
 // askCoordinator forwards a client's request to another node. The error is one that the client can
 // be answered with.
-func (b *Broker) askCoordinator(ctx context.Context, rc *request.Context, may access.Permit, node int32, bound time.Duration, req kmsg.Request) (kmsg.Response, error) {
+func (b *Broker) askCoordinator(
+	ctx context.Context, rc *request.Context, may access.Permit, node int32, bound time.Duration, req kmsg.Request,
+) (kmsg.Response, error) {
 	if rc.Abandoned() {
 		return nil, group.ErrNotCoordinator
 	}
@@ -69,7 +71,9 @@ var errUnreached = fmt.Errorf("the coordinator's node can't be reached: %w", gro
 // fromCoordinator forwards req to the group's coordinator if that is necessary, and returns the
 // answer. If answer is nil, this node must answer: with err if that is set, otherwise from its own
 // groups.
-func (b *Broker) fromCoordinator(ctx context.Context, rc *request.Context, may access.Permit, id string, bound time.Duration, req kmsg.Request) (answer kmsg.Response, err error) {
+func (b *Broker) fromCoordinator(
+	ctx context.Context, rc *request.Context, may access.Permit, id string, bound time.Duration, req kmsg.Request,
+) (answer kmsg.Response, err error) {
 	if b.cfg.Groups == nil {
 		return nil, group.ErrNotAvailable
 	}
@@ -78,7 +82,10 @@ func (b *Broker) fromCoordinator(ctx context.Context, rc *request.Context, may a
 
 // fromLeader is like fromCoordinator. The coordinator is the leader of p, a partition of an
 // internal topic. p is nil if that topic does not exist yet.
-func (b *Broker) fromLeader(ctx context.Context, rc *request.Context, may access.Permit, p *metadata.Partition, bound time.Duration, req kmsg.Request) (answer kmsg.Response, err error) {
+func (b *Broker) fromLeader(
+	ctx context.Context, rc *request.Context, may access.Permit, p *metadata.Partition, bound time.Duration,
+	req kmsg.Request,
+) (answer kmsg.Response, err error) {
 	if p == nil {
 		if rc.Mode.OneAddress && !rc.FromPeer {
 			return nil, group.ErrNotCoordinator
@@ -121,7 +128,10 @@ func (b *Broker) memberRequest(ctx context.Context, rc *request.Context, id stri
 
 // groupFromCoordinator is fromCoordinator for an API whose requests name many groups: req names
 // this group alone, and groups returns the groups of the answer.
-func groupFromCoordinator[G any](b *Broker, ctx context.Context, rc *request.Context, may access.Permit, id string, req kmsg.Request, groups func(kmsg.Response) []G) (answer *G, err error) {
+func groupFromCoordinator[G any](
+	b *Broker, ctx context.Context, rc *request.Context, may access.Permit, id string, req kmsg.Request,
+	groups func(kmsg.Response) []G,
+) (answer *G, err error) {
 	resp, err := b.fromCoordinator(ctx, rc, may, id, b.env.RequestTimeout, req)
 	if resp == nil {
 		return nil, err
@@ -156,7 +166,8 @@ func (b *Broker) ensureInternalTopic(ctx context.Context, name string, how Inter
 	}
 	partitions, replicas, configs, ok := how()
 	if !ok {
-		b.env.Complain("clients have no coordinator, because the cluster has too few nodes for the replicas of its topic: start the others", "topic", name, "replicas", replicas)
+		b.env.Complain("clients have no coordinator, because the cluster has too few nodes for the replicas "+
+			"of its topic: start the others", "topic", name, "replicas", replicas)
 		return request.Coded(kerr.CoordinatorNotAvailable, "the cluster has too few nodes for the replicas of "+name+": start the others")
 	}
 	ask := []controller.NewTopic{{Name: name, Partitions: partitions, ReplicationFactor: replicas, Configs: configs}}
@@ -195,7 +206,7 @@ func (b *Broker) requireVersion(ctx context.Context, version uint32, feature str
 	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.env.RequestTimeout)
 	defer cancel()
 	if err := b.cfg.RequireVersion(ctx, version); err != nil {
-		b.env.Complain("clients wait for a feature that all nodes must know", "feature", feature, "error", err)
+		b.env.Complain("clients are waiting for a feature that all nodes must support", "feature", feature, "error", err)
 		return request.Coded(kerr.CoordinatorNotAvailable, feature+" can't be used yet: "+err.Error())
 	}
 	return nil

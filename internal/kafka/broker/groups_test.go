@@ -117,7 +117,9 @@ func findCoordinator(c *client, v int16, keys ...string) []kmsg.FindCoordinatorR
 	if v >= 4 {
 		return resp.Coordinators
 	}
-	return []kmsg.FindCoordinatorResponseCoordinator{{Key: keys[0], NodeID: resp.NodeID, Host: resp.Host, Port: resp.Port, ErrorCode: resp.ErrorCode, ErrorMessage: resp.ErrorMessage}}
+	return []kmsg.FindCoordinatorResponseCoordinator{
+		{Key: keys[0], NodeID: resp.NodeID, Host: resp.Host, Port: resp.Port, ErrorCode: resp.ErrorCode, ErrorMessage: resp.ErrorMessage},
+	}
 }
 
 func TestFindCoordinatorCreatesTheTopicAndNamesItsLeaders(t *testing.T) {
@@ -361,7 +363,10 @@ func TestOffsetCommitAndFetch(t *testing.T) {
 			req.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{1, 0}}, {Topic: "none", Partitions: []int32{0}}}
 			named := kmsg.NewOffsetFetchRequestGroup()
 			named.Group = id
-			named.Topics = []kmsg.OffsetFetchRequestGroupTopic{{Topic: "t", TopicID: topic.ID, Partitions: []int32{1, 0}}, {Topic: "none", TopicID: [16]byte{1}, Partitions: []int32{0}}}
+			named.Topics = []kmsg.OffsetFetchRequestGroupTopic{
+				{Topic: "t", TopicID: topic.ID, Partitions: []int32{1, 0}},
+				{Topic: "none", TopicID: [16]byte{1}, Partitions: []int32{0}},
+			}
 			all := kmsg.NewOffsetFetchRequestGroup()
 			all.Group = id
 			unknown := named
@@ -370,7 +375,8 @@ func TestOffsetCommitAndFetch(t *testing.T) {
 			r := ask[*kmsg.OffsetFetchResponse](c, v, req)
 			if v < 8 {
 				p := r.Topics[0].Partitions
-				if r.ErrorCode != 0 || len(r.Topics) != 2 || p[0].Offset != -1 || p[0].ErrorCode != 0 || *p[0].Metadata != "" || p[1].Offset != 10 || v >= 5 && p[1].LeaderEpoch != 3 {
+				if r.ErrorCode != 0 || len(r.Topics) != 2 || p[0].Offset != -1 || p[0].ErrorCode != 0 ||
+					*p[0].Metadata != "" || p[1].Offset != 10 || v >= 5 && p[1].LeaderEpoch != 3 {
 					t.Errorf("v%d: %+v", v, r)
 				}
 				if r.Topics[1].Partitions[0].Offset != -1 || r.Topics[1].Partitions[0].ErrorCode != 0 {
@@ -388,7 +394,8 @@ func TestOffsetCommitAndFetch(t *testing.T) {
 				t.Fatalf("v%d: %+v", v, r)
 			}
 			g := r.Groups[0]
-			if g.Topics[0].Partitions[1].Offset != 10 || g.Topics[0].Partitions[1].LeaderEpoch != 3 || v >= 10 && (g.Topics[0].TopicID != topic.ID || g.Topics[1].Partitions[0].ErrorCode != 100) {
+			if g.Topics[0].Partitions[1].Offset != 10 || g.Topics[0].Partitions[1].LeaderEpoch != 3 ||
+				v >= 10 && (g.Topics[0].TopicID != topic.ID || g.Topics[1].Partitions[0].ErrorCode != 100) {
 				t.Errorf("v%d: %+v", v, g)
 			}
 			if a := r.Groups[1]; len(a.Topics) != 1 || a.Topics[0].Partitions[0].Offset != 10 || v >= 10 && a.Topics[0].TopicID != topic.ID {

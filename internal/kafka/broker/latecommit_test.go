@@ -23,7 +23,9 @@ func TestACoordinatorWithOldMetadataTakesNoCommitForADeletedTopic(t *testing.T) 
 		commit := func(topic uuid.UUID, offset int64) int16 {
 			req := kmsg.NewPtrOffsetCommitRequest()
 			req.Group, req.Generation = "g", -1
-			req.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "t", TopicID: topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset, LeaderEpoch: -1}}}}
+			req.Topics = []kmsg.OffsetCommitRequestTopic{
+				{Topic: "t", TopicID: topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset, LeaderEpoch: -1}}},
+			}
 			return ask[*kmsg.OffsetCommitResponse](c, v, req).Topics[0].Partitions[0].ErrorCode
 		}
 		old := f.nodes[1].Image()

@@ -48,7 +48,8 @@ func (b *Broker) executeLinkCommand(ctx context.Context, rc *request.Context, fr
 		result, err = b.cfg.Links.Execute(ctx, cmd)
 	}
 	if p := b.guard.Policy(); cmd.Settings.ACLs && (p == nil || p.Trial) {
-		result.Notes = append(result.Notes, "this cluster does not enforce ACLs, so every client may read the mirrors: create the users, and run chronik acl mode enforce")
+		result.Notes = append(result.Notes, "this cluster does not enforce ACLs, so every client may read the mirrors: "+
+			"create the users, and run chronik acl mode enforce")
 	}
 	if err != nil {
 		result.Error = *request.MessageOf(err)
@@ -76,7 +77,7 @@ func keepMirrored(t *metadata.Topic, want map[string]string) error {
 }
 
 // GroupCoordinator returns the node that coordinates a group, -1 if there is none at the moment. It
-// creates the topic of groups if that is missing.
+// creates __consumer_offsets if that is missing.
 func (b *Broker) GroupCoordinator(ctx context.Context, id string) (int32, error) {
 	err := b.ensureOffsetsTopic(ctx)
 	img := b.env.Cluster.Image()

@@ -17,13 +17,16 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
-// listAll returns this node's list of groups or transactional ids. In one-address mode it joins the
-// lists of all leaders of the coordinators' topic, and the result is complete or an error.
+// listAll returns this node's list of groups or transactional ids. In proxy mode it joins the lists of
+// all leaders of the coordinators' topic, and the result is complete or an error.
 //
 // A node lists nothing for a partition that it does not lead, and reports no error. This node's
 // knowledge of the leaders may be old. So quorums confirm the metadata first. They confirm the same
 // leaders in the same epochs before and after these leaders are asked.
-func listAll[T any](b *Broker, ctx context.Context, rc *request.Context, topic string, text func(*T) int, list func(ctx context.Context, node int32) ([]T, error)) ([]T, error) {
+func listAll[T any](
+	b *Broker, ctx context.Context, rc *request.Context, topic string, text func(*T) int,
+	list func(ctx context.Context, node int32) ([]T, error),
+) ([]T, error) {
 	if !rc.Mode.OneAddress || rc.FromPeer {
 		return listOf(b, ctx, rc, []int32{b.env.Cluster.NodeID()}, text, list)
 	}
@@ -58,7 +61,10 @@ func listAll[T any](b *Broker, ctx context.Context, rc *request.Context, topic s
 
 // listOf joins the lists of nodes, and reserves their memory. text returns the length of an
 // entry's strings.
-func listOf[T any](b *Broker, ctx context.Context, rc *request.Context, nodes []int32, text func(*T) int, list func(ctx context.Context, node int32) ([]T, error)) ([]T, error) {
+func listOf[T any](
+	b *Broker, ctx context.Context, rc *request.Context, nodes []int32, text func(*T) int,
+	list func(ctx context.Context, node int32) ([]T, error),
+) ([]T, error) {
 	lists, errs := make([][]T, len(nodes)), make([]error, len(nodes))
 	err := request.Collect(b.env, ctx, rc, lists, func(i int, out *[]T) (size int64) {
 		*out, errs[i] = list(ctx, nodes[i])
@@ -68,7 +74,7 @@ func listOf[T any](b *Broker, ctx context.Context, rc *request.Context, nodes []
 		return size
 	})
 	if err != nil {
-		b.env.Complain("a list of groups or transactions finds no memory; its client is told to retry", "error", err)
+		b.env.Complain("not enough memory to list groups or transactions; the client is told to retry", "error", err)
 		return nil, fmt.Errorf("%w: %v", coord.ErrNotAvailable, err)
 	}
 	if err := cmp.Or(errs...); err != nil {

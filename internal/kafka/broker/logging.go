@@ -19,8 +19,8 @@ const (
 	maxLoggedValue = 1000
 )
 
-// refusedTransactionalID logs why a producer with a transactional id does not get one, unless the
-// client only has to ask again. Refusals for want of permissions are in the audit log.
+// refusedTransactionalID logs why a transactional producer got no producer id, unless the error is
+// retriable. Authorization failures go to the audit log instead.
 func (b *Broker) refusedTransactionalID(rc *request.Context, id string, err error) {
 	if k := request.ErrorOf(err); k.Retriable || k == kerr.TransactionalIDAuthorizationFailed {
 		return

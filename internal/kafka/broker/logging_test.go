@@ -59,7 +59,8 @@ func TestChangesOfTopicsAreOneLine(t *testing.T) {
 	names := strings.Split(strings.Repeat("t ", 500), " ")[:500]
 	f.nodes[1].b.changedTopics(&request.Context{}, "topics were created", names)
 	f.nodes[1].b.changedTopics(&request.Context{}, "topics were created", nil)
-	if text := log.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, `msg="topics were created" topics="t, t, t, t, t, t, t, t, t, t" and_others=490`) {
+	if text := log.String(); strings.Count(text, "\n") != 1 ||
+		!strings.Contains(text, `msg="topics were created" topics="t, t, t, t, t, t, t, t, t, t" and_others=490`) {
 		t.Error(text)
 	}
 }
@@ -73,7 +74,8 @@ func TestManyChangesOfOneRequestAreAFewLines(t *testing.T) {
 		changes.Info("ACL deleted", "acl", i)
 	}
 	changes.end()
-	if text := log.String(); strings.Count(text, "\n") != loggedNames+1 || !strings.Contains(text, "others=99990 by=User:ann host=") || !strings.Contains(text, "acl=9 by=User:ann") {
+	if text := log.String(); strings.Count(text, "\n") != loggedNames+1 ||
+		!strings.Contains(text, "others=99990 by=User:ann host=") || !strings.Contains(text, "acl=9 by=User:ann") {
 		t.Error(text)
 	}
 }

@@ -11,21 +11,21 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
-// On a SASL listener a client logs in before it makes requests:
+// On a SASL listener a client authenticates before it makes requests:
 //
 //  1. It may ask for the versions of the APIs.
 //  2. It names a mechanism with SaslHandshake.
 //  3. It sends the tokens of the mechanism with SaslAuthenticate, or as bare frames if its
 //     SaslHandshake had version 0.
 //
-// Anything else closes the connection. Later the client may log in again on the same connection, by
-// the same requests among others (KIP-368).
+// Anything else closes the connection. Later the client may re-authenticate on the same connection, by
+// sending the same requests between its normal ones (KIP-368).
 
-// maxLoginFrames bounds how often a client may try the patience of this node. Logging in takes four
-// frames at most.
+// maxLoginFrames limits the frames that an unauthenticated client may send. Authentication takes at
+// most four.
 const maxLoginFrames = 16
 
-// loginState reads the frames of a client that has not logged in yet.
+// loginState reads the frames of a client that has not authenticated yet.
 type loginState struct {
 	c      *conn
 	login  *access.Login
@@ -34,7 +34,7 @@ type loginState struct {
 	bare   bool // tokens come without a request around them
 }
 
-// take handles a frame of a client that has not logged in; it is a server.Login.
+// take handles a frame of a client that has not authenticated; it is a server.Login.
 func (l *loginState) take(ctx context.Context, frame []byte) (answer []byte, in bool, err error) {
 	if answer, in, err = l.frame(ctx, frame); err != nil {
 		l.login.LogRefusal(ctx, err)
@@ -44,7 +44,7 @@ func (l *loginState) take(ctx context.Context, frame []byte) (answer []byte, in 
 
 func (l *loginState) frame(ctx context.Context, frame []byte) (answer []byte, in bool, err error) {
 	if l.frames++; l.frames > maxLoginFrames {
-		return nil, false, fmt.Errorf("%w: %d frames and no end", access.ErrLogin, l.frames)
+		return nil, false, fmt.Errorf("%w: authentication is not complete after %d frames", access.ErrLogin, l.frames)
 	}
 	if err := l.c.b.guard.AwaitCurrent(ctx); err != nil { // users may have been deleted
 		return nil, false, err
@@ -54,7 +54,7 @@ func (l *loginState) frame(ctx context.Context, frame []byte) (answer []byte, in
 		return answer, in, err
 	}
 	if len(frame) < 8 {
-		return nil, false, fmt.Errorf("%w: %d bytes are no request", access.ErrLogin, len(frame))
+		return nil, false, fmt.Errorf("%w: %d bytes are too few for a request", access.ErrLogin, len(frame))
 	}
 	key, version, corr := int16(binary.BigEndian.Uint16(frame)), int16(binary.BigEndian.Uint16(frame[2:])), binary.BigEndian.Uint32(frame[4:])
 	reply := func(resp kmsg.Response) []byte {
@@ -72,7 +72,7 @@ func (l *loginState) frame(ctx context.Context, frame []byte) (answer []byte, in
 		expected = key == int16(kmsg.SASLAuthenticate)
 	}
 	if !expected || lookupAPI(key, version) == nil {
-		return nil, false, fmt.Errorf("%w: API key %d, version %d, before the client has logged in", access.ErrLogin, key, version)
+		return nil, false, fmt.Errorf("%w: API key %d, version %d, before the client has authenticated", access.ErrLogin, key, version)
 	}
 	r, err := walkRequest(key, version, frame[8:])
 	if err == nil {

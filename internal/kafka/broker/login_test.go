@@ -163,7 +163,8 @@ func TestOnlyALoginPassesBeforeTheLogin(t *testing.T) {
 	c.closed()
 
 	c = n.dial(t, "sasl")
-	if resp := c.handshake(1, "GSSAPI"); resp.ErrorCode != kerr.UnsupportedSaslMechanism.Code || !slices.Equal(resp.SupportedMechanisms, []string{auth.SCRAMSHA256, auth.SCRAMSHA512}) {
+	if resp := c.handshake(1, "GSSAPI"); resp.ErrorCode != kerr.UnsupportedSaslMechanism.Code ||
+		!slices.Equal(resp.SupportedMechanisms, []string{auth.SCRAMSHA256, auth.SCRAMSHA512}) {
 		t.Errorf("%+v", resp)
 	}
 	c.closed()

@@ -110,7 +110,9 @@ func (l *missingLeaders) forget(led []uint64) {
 // wait returns for which of these Raft groups without a leader a request should wait, and until
 // when. last returns the epoch of a Raft group's last leader, and how long to wait for the next at
 // most.
-func (l *missingLeaders) wait(img *metadata.Image, raftGroups []uint64, now time.Time, last func(uint64) (int32, time.Duration)) (waitFor []uint64, until time.Time) {
+func (l *missingLeaders) wait(
+	img *metadata.Image, raftGroups []uint64, now time.Time, last func(uint64) (int32, time.Duration),
+) (waitFor []uint64, until time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.m == nil || len(l.m)+len(raftGroups) > maxMissingLeaders {

@@ -17,11 +17,11 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// Package request describes one-address mode. This file has the broker that clients see in it, and
-// the forwarding of requests about that broker or about one partition.
+// Package request describes proxy mode. This file has the virtual broker that clients see in that mode
+// (the "front"), and the forwarding of requests about that broker or about one partition.
 
-// frontID returns the id of the broker that clients in one-address mode see: 1, or the id of the
-// only node. It stays the same while the cluster has several nodes, or node 1. Clients open another
+// frontID returns the id of the virtual broker that clients in proxy mode see: 1, or the id of the only
+// node. It stays the same while the cluster has several nodes, or node 1. Clients open another
 // connection for another id, and new batches on it could overtake those on the first.
 func frontID(img *metadata.Image) int32 {
 	if len(img.Nodes) == 1 {
@@ -47,8 +47,8 @@ func (b *Broker) frontNode(img *metadata.Image) int32 {
 	})
 }
 
-// nodeNamed returns the node that a request about the configs of a broker is for. In one-address
-// mode frontID stands for frontNode.
+// nodeNamed returns the node that a request about the configs of a broker is for. In proxy mode frontID
+// stands for frontNode.
 func (b *Broker) nodeNamed(rc *request.Context, img *metadata.Image, broker string) string {
 	if rc.Mode.OneAddress && broker == strconv.Itoa(int(frontID(img))) {
 		return strconv.Itoa(int(b.frontNode(img)))
@@ -57,7 +57,7 @@ func (b *Broker) nodeNamed(rc *request.Context, img *metadata.Image, broker stri
 }
 
 // fromFront forwards a request about a broker itself, for example its configs or directories, to
-// frontNode in one-address mode. answer is nil if this node must answer.
+// frontNode in proxy mode. answer is nil if this node must answer.
 func (b *Broker) fromFront(ctx context.Context, rc *request.Context, may access.Permit, req kmsg.Request) (answer kmsg.Response, err error) {
 	front := b.frontNode(b.env.Cluster.Image())
 	if !rc.Mode.OneAddress || rc.FromPeer || front == b.env.Cluster.NodeID() || !request.Sound(b.env.Cluster, front) {
@@ -76,16 +76,16 @@ func (b *Broker) fromFront(ctx context.Context, rc *request.Context, may access.
 	return answer, nil
 }
 
-// place is a partition that a request names, and where the request is answered: by the replica
-// local or, if that is nil, by another node.
+// partitionTarget is a requested partition and where to serve it: from the replica local or, if that is
+// nil, from another node.
 type place struct {
 	topic *metadata.Topic
 	local request.Partition
 	node  int32
 }
 
-// place finds a partition that a request names by its topic's name. tags are the tagged fields of
-// the topic in the request.
+// locatePartition finds a partition that a request names by its topic's name. tags are the tagged
+// fields of the topic in the request.
 func (b *Broker) place(rc *request.Context, img *metadata.Image, topic string, tags *kmsg.Tags, index int32) (at place, kerror *kerr.Error) {
 	if at.topic, kerror = topicAsked(rc, img, topic, tags); kerror != nil {
 		return at, kerror

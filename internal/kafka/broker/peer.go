@@ -20,8 +20,8 @@ import (
 
 // HandleCall answers another node's call.
 func (b *Broker) HandleCall(ctx context.Context, from int32, method uint16, body []byte) ([]byte, error) {
-	// The other node has given the call up. Its client may have gone on through another node, and
-	// the old request would undo newer ones.
+	// The other node has canceled the call. Its client may have continued through another node, and the
+	// stale request would undo newer ones.
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -90,12 +90,13 @@ func (b *Broker) HandleCall(ctx context.Context, from int32, method uint16, body
 // the asking node tells it to retry.
 func (b *Broker) refuseCall(ctx context.Context, from int32, err error) error {
 	if ctx.Err() == nil {
-		b.env.Complain("a request that another node has forwarded gets no answer; its client is told to retry", "node", from, "error", err)
+		b.env.Complain("a request forwarded by another node failed; the client is told to retry", "node", from, "error", err)
 	}
 	return err
 }
 
-// holdUntilSent counts a large answer to a call while it waits for the link, and returns it.
+// holdUntilSent counts the memory of a large response to a peer until the transport has sent it, and
+// returns the response.
 func holdUntilSent(ctx context.Context, memory *capacity.Limit, answer []byte) []byte {
 	if n := int64(len(answer)); n >= request.DecodedMin {
 		memory.Add(n)

@@ -117,7 +117,8 @@ func TestListPartitionReassignments(t *testing.T) {
 			t.Fatalf("%+v", resp.Topics)
 		}
 		p := resp.Topics[0].Partitions[0]
-		if p.Partition != 1 || !slices.Equal(p.Replicas, []int32{2, 3, 1}) || !slices.Equal(p.AddingReplicas, []int32{3}) || !slices.Equal(p.RemovingReplicas, []int32{1}) {
+		if p.Partition != 1 || !slices.Equal(p.Replicas, []int32{2, 3, 1}) || !slices.Equal(p.AddingReplicas, []int32{3}) ||
+			!slices.Equal(p.RemovingReplicas, []int32{1}) {
 			t.Fatalf("%+v", p)
 		}
 		req.Topics = []kmsg.ListPartitionReassignmentsRequestTopic{{Topic: "a", Partitions: []int32{0, 1, 2, 9}}, {Topic: "none", Partitions: []int32{0}}}

@@ -21,7 +21,10 @@ func TestWhatIsNotThereIsAnsweredAsByKafkaWithoutSecurity(t *testing.T) {
 				t.Errorf("DescribeAcls v%d: %+v", v, resp)
 			}
 			create := kmsg.NewPtrCreateACLsRequest()
-			create.Creations = []kmsg.CreateACLsRequestCreation{{ResourceType: 2, ResourceName: "t", ResourcePatternType: 3, Principal: "User:a", Host: "*", Operation: 3, PermissionType: 3}}
+			create.Creations = []kmsg.CreateACLsRequestCreation{
+				{ResourceType: 2, ResourceName: "t", ResourcePatternType: 3, Principal: "User:a", Host: "*",
+					Operation: 3, PermissionType: 3},
+			}
 			if resp := ask[*kmsg.CreateACLsResponse](c, v, create); len(resp.Results) != 1 || resp.Results[0].ErrorCode != 54 {
 				t.Errorf("CreateAcls v%d: %+v", v, resp)
 			}
@@ -32,7 +35,8 @@ func TestWhatIsNotThereIsAnsweredAsByKafkaWithoutSecurity(t *testing.T) {
 			}
 		}
 		for v := int16(0); v <= 1; v++ {
-			if resp := ask[*kmsg.DescribeClientQuotasResponse](c, v, kmsg.NewPtrDescribeClientQuotasRequest()); resp.ErrorCode != 0 || resp.Entries == nil || len(resp.Entries) != 0 {
+			if resp := ask[*kmsg.DescribeClientQuotasResponse](c, v,
+				kmsg.NewPtrDescribeClientQuotasRequest()); resp.ErrorCode != 0 || resp.Entries == nil || len(resp.Entries) != 0 {
 				t.Errorf("DescribeClientQuotas v%d: %+v", v, resp)
 			}
 		}
@@ -41,18 +45,21 @@ func TestWhatIsNotThereIsAnsweredAsByKafkaWithoutSecurity(t *testing.T) {
 			t.Errorf("all users: %+v", resp)
 		}
 		scram.Users = []kmsg.DescribeUserSCRAMCredentialsRequestUser{{Name: "b"}, {Name: "a"}, {Name: "b"}}
-		if resp := ask[*kmsg.DescribeUserSCRAMCredentialsResponse](c, 0, scram); len(resp.Results) != 2 || resp.Results[0].ErrorCode != 91 || resp.Results[1].ErrorCode != 92 {
+		if resp := ask[*kmsg.DescribeUserSCRAMCredentialsResponse](c, 0, scram); len(resp.Results) != 2 ||
+			resp.Results[0].ErrorCode != 91 || resp.Results[1].ErrorCode != 92 {
 			t.Errorf("some users: %+v", resp)
 		}
 		txns := kmsg.NewPtrDescribeTransactionsRequest()
 		txns.TransactionalIDs = []string{"x", ""}
-		if resp := ask[*kmsg.DescribeTransactionsResponse](c, 0, txns); len(resp.TransactionStates) != 2 || resp.TransactionStates[0].ErrorCode != 105 || resp.TransactionStates[1].ErrorCode != 42 {
+		if resp := ask[*kmsg.DescribeTransactionsResponse](c, 0, txns); len(resp.TransactionStates) != 2 ||
+			resp.TransactionStates[0].ErrorCode != 105 || resp.TransactionStates[1].ErrorCode != 42 {
 			t.Errorf("DescribeTransactions: %+v", resp)
 		}
 		for v := int16(0); v <= 2; v++ {
 			list := kmsg.NewPtrListTransactionsRequest()
 			list.StateFilters = []string{"Ongoing", "Odd"}
-			if resp := ask[*kmsg.ListTransactionsResponse](c, v, list); resp.ErrorCode != 0 || len(resp.TransactionStates) != 0 || !slices.Equal(resp.UnknownStateFilters, []string{"Odd"}) {
+			if resp := ask[*kmsg.ListTransactionsResponse](c, v, list); resp.ErrorCode != 0 ||
+				len(resp.TransactionStates) != 0 || !slices.Equal(resp.UnknownStateFilters, []string{"Odd"}) {
 				t.Errorf("ListTransactions v%d: %+v", v, resp)
 			}
 		}

@@ -19,13 +19,13 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
-// This file decides where dead letters may go. A letter copies from one topic to another, so the
-// user who directs a group's letters (metadata.Director) needs Read on the topic of the jobs and
-// Write on that of the letters. This is checked when the user changes the group's configs.
-// Package sharefetch checks it again for each batch of letters.
+// This file authorizes changes to a share group's dead-letter queue (DLQ). A DLQ copies records from
+// one topic to another, so the user who configures it (its director, metadata.Director) needs Read on
+// the source topic and Write on the dead-letter topic. This is checked when the user changes the
+// group's configs. Package sharefetch checks it again for each batch of dead-letter records.
 
-// directsLetters says whether a change makes its client the director of a group's dead letters. It
-// does if it sets their topic, also to the same name, or turns the copies on. after has the group's
+// configuresDLQ reports whether a change makes its client the director of a group's DLQ. It does if it
+// sets the dead-letter topic, even to the same name, or enables record copying. after has the group's
 // values after the change.
 func directsLetters(edits []config.Op, after config.Values) bool {
 	return slices.ContainsFunc(edits, func(e config.Op) bool {
@@ -36,9 +36,9 @@ func directsLetters(edits []config.Op, after config.Values) bool {
 	})
 }
 
-// checkDirector returns the director that a change of configs stores, or the zero value if it
-// stores none. It refuses a client that may not direct the letters. The director is stored also
-// while ACLs are off, so that they apply to the letters once they are enforced.
+// checkDirector returns the director that a change of configs stores, or the zero value if it stores
+// none. It refuses a client that may not configure the DLQ. The director is stored also while ACLs are
+// off, so that they apply to the DLQ once they are enforced.
 func (b *Broker) checkDirector(ctx context.Context, rc *request.Context, img *metadata.Image, a alteration) (metadata.Director, error) {
 	if a.kind != kmsg.ConfigResourceTypeGroupConfig || rc.Who == nil {
 		return metadata.Director{}, nil
@@ -64,18 +64,20 @@ func (b *Broker) checkDirector(ctx context.Context, rc *request.Context, img *me
 	return d, nil
 }
 
-// mayDirect returns the error for a client that wants a group's dead letters in a topic, or nil.
-// letters is empty if the client turns copies on before the group has such a topic.
+// mayConfigureDLQ returns an error if the client may not send a group's dead-letter records to the
+// topic dlq. dlq is empty if the client enables record copying before the group has a dead-letter
+// topic.
 func (b *Broker) mayDirect(ctx context.Context, rc *request.Context, group, letters string) error {
 	if rc.Policy == nil || rc.Policy.Super[rc.Who.Principal] {
 		return nil
 	}
 	if letters != "" && !b.guard.May(rc.Subject, auth.Write, auth.Topic, letters) {
-		return request.Coded(kerr.TopicAuthorizationFailed, fmt.Sprintf("Directing dead letters to %s needs the permission Write on that topic.", request.ShortName(letters)))
+		return request.Coded(kerr.TopicAuthorizationFailed,
+			fmt.Sprintf("Using %s as a dead-letter topic needs the permission Write on that topic.", request.ShortName(letters)))
 	}
 	for _, jobs := range b.topicsOfJobs(ctx, group) {
 		if !b.guard.May(rc.Subject, auth.Read, auth.Topic, jobs) { // The client may not know the topic's name either.
-			return request.Coded(kerr.TopicAuthorizationFailed, "Directing dead letters needs the permission Read on all topics of the group's jobs.")
+			return request.Coded(kerr.TopicAuthorizationFailed, "Configuring a dead-letter queue needs the permission Read on all topics that the group consumes.")
 		}
 	}
 	return nil
@@ -119,7 +121,7 @@ func (b *Broker) topicsOfJobs(ctx context.Context, group string) (topics []strin
 	return topics
 }
 
-// describeLetters answers the adminapi.LettersQuery in the tags of a request, if there is one.
+// describeDeadLetters answers the adminapi.DeadLetterQuery in the tags of a request, if there is one.
 func (b *Broker) describeLetters(rc *request.Context, from, to *kmsg.Tags) {
 	q, err := adminapi.Get[adminapi.LettersQuery](from, adminapi.LettersTag)
 	if err != nil {
@@ -133,7 +135,7 @@ func (b *Broker) describeLetters(rc *request.Context, from, to *kmsg.Tags) {
 	adminapi.Put(to, adminapi.LettersTag, status)
 }
 
-// uncheckedLetters returns adminapi.LettersStatus.Unchecked.
+// uncheckedDeadLetters returns adminapi.DeadLetterStatus.Unchecked.
 func uncheckedLetters(img *metadata.Image) map[string]string {
 	unchecked := map[string]string{}
 	for group, set := range img.GroupConfigs.All() {

@@ -22,31 +22,35 @@ import (
 )
 
 // Clients ask any broker that they know for metadata, and prefer one to which they are connected. So
-// they are kept from nodes that would answer late or wrongly in these ways:
+// they are steered away from degraded or network-partitioned nodes, whose responses may be slow or
+// stale:
 //
-//   - A sick node that leads nothing is left out of the list of brokers, as a stopped one is.
-//   - A node that is cut off lists all brokers, because it can't tell whether they are down. A client
-//     that knew only this node could never leave it.
-//   - A node that is sick or cut off may not have heard of a leader or a topic. It gives a new connection
-//     one answer that lacks them, for the list of brokers. It closes any other connection in place of
-//     such an answer, and the client then asks another broker.
-//   - Requests for the controller would wait until their timeout at a node that is cut off, or whose disk
-//     hangs. On the connections that it had before, those under way time out at once, and the next one
-//     closes the connection.
-//   - In one-address mode a node that is sick or cut off closes connections (request.Env.Outstayed),
-//     so that the load balancer can give them to other nodes.
+//   - A degraded node that leads nothing is left out of the list of brokers, as a stopped one is.
+//   - A node that is network-partitioned lists all brokers, because it can't tell whether they are
+//     down. A client that knew only this node could never leave it.
+//   - A node that is degraded or network-partitioned may not have heard of a leader or a topic. It
+//     gives a new connection one incomplete response, so that the client learns the broker list. It
+//     closes any other connection instead of sending such a response, and the client then asks another
+//     broker.
+//   - Requests for the controller would wait until their timeout at a node that is network-partitioned,
+//     or whose disk hangs. On connections opened before the failure, requests in flight time out at
+//     once, and the next one closes the connection.
+//   - In proxy mode a node that is degraded or network-partitioned closes connections
+//     (request.Env.ShouldEvict), so that the load balancer can give them to other nodes.
 
-// errAskAnother ends a connection without an answer, and without a line in the log.
+// errAskAnother closes a connection without a response or a log message.
 var errAskAnother = fmt.Errorf("another node can serve the client better: %w", net.ErrClosed)
 
-// standing is what decides whether a connection may stay with a node that is sick or cut off.
+// evictionState decides whether a degraded or network-partitioned node keeps a connection open.
 type standing struct {
 	opened time.Time
-	// toldLeaderless says that it has had its one answer. Only the second stage uses it.
+	// toldLeaderless is set once the connection has had its one incomplete response. Only the second stage
+	// uses it.
 	toldLeaderless bool
 }
 
-// listed says whether clients are told of a node that leads none of the partitions in their answer.
+// inBrokerList reports whether a response lists a node even if it leads none of the requested
+// partitions.
 func (b *Broker) listed(rc *request.Context, node int32) bool {
 	cluster := b.env.Cluster
 	if h := cluster.Health(); b.sendsOn(rc) && (h.CutOff || slices.Contains(h.Sound, node)) {
@@ -55,7 +59,8 @@ func (b *Broker) listed(rc *request.Context, node int32) bool {
 	return request.Sound(cluster, node) || cluster.Live(node) && cluster.LeadsAny(node)
 }
 
-// sendsOn says whether this node is sick or cut off, and sends the client to the other nodes.
+// redirectsClient says whether this node is degraded or network-partitioned, and sends the client to
+// the other nodes.
 func (b *Broker) sendsOn(rc *request.Context) bool {
 	return b.env.Cluster.Health().Shunned() && !ownTool(rc) && !rc.Mode.OneAddress
 }
@@ -64,8 +69,9 @@ func ownTool(rc *request.Context) bool {
 	return rc.Client() == adminapi.CommandLineClient || rc.Client() == adminapi.ConsoleClient
 }
 
-// standIn returns the node for the admin requests of a client that is sent on: a sound one or, if this
-// node is cut off, one that it does not reach. Some of those may be down, so they take turns.
+// substituteController returns the node that a redirected client should send admin requests to: a
+// healthy node or, if this node is network-partitioned, one that it can't reach. Some of those may be
+// down, so the choice rotates.
 func (b *Broker) standIn(img *metadata.Image, rc *request.Context) (node int32, ok bool) {
 	if !b.sendsOn(rc) {
 		return -1, false
@@ -84,13 +90,13 @@ func (b *Broker) standIn(img *metadata.Image, rc *request.Context) (node int32, 
 	return nodes[rc.Received.Second()%len(nodes)].ID, true
 }
 
-// mustStay says whether closing the connection would lose records that this node can still forward.
+// mustKeepOpen says whether closing the connection would lose records that this node can still forward.
 func (c *conn) mustStay() bool { return !c.b.env.Cluster.Health().CutOff && c.produce.Unacknowledged() }
 
 func (c *conn) outstayed() bool { return c.b.env.Outstayed(c.standing.opened, c.mode) }
 
-// handleUnlessShunned runs the handler. A request for the controller ends as at its timeout once its
-// connection has outstayed, or this node has left the list of brokers.
+// handleOrEvict runs the handler. It cancels a request for the controller, as if it had timed out, once
+// the connection should be evicted or this node has left the broker list.
 func (c *call) handleUnlessShunned(ctx context.Context) (kmsg.Response, error) {
 	b, rc := c.conn.b, &c.rc
 	forController := apis[rc.Key].administers() || rc.Key == int16(kmsg.InitProducerID)
@@ -117,7 +123,8 @@ func (c *call) handleUnlessShunned(ctx context.Context) (kmsg.Response, error) {
 	return c.handle(b, ctx, rc, c.req)
 }
 
-// handleBriefly runs the handler, and ends the connection if that takes long.
+// handleBriefly runs the handler, and closes the connection if that takes longer than
+// access.DegradedWait.
 func (c *call) handleBriefly(ctx context.Context) (kmsg.Response, error) {
 	ctx, cancel := clock.WithTimeout(ctx, c.conn.b.env.Clock, access.ShunnedWait)
 	defer cancel()
@@ -128,13 +135,13 @@ func (c *call) handleBriefly(ctx context.Context) (kmsg.Response, error) {
 	return resp, err
 }
 
-// withholds says whether the connection is closed in place of an answer.
+// closesInstead reports whether to close the connection instead of sending the response.
 func (c *conn) withholds(rc *request.Context, resp kmsg.Response) bool {
 	if !c.b.env.Cluster.Health().Shunned() || c.mustStay() {
 		return false
 	}
 	if c.mode.OneAddress {
-		return c.outstayed() && rc.Key == int16(kmsg.Fetch) // Package produce sends producers away.
+		return c.outstayed() && rc.Key == int16(kmsg.Fetch) // Package produce evicts producers.
 	}
 	if !c.b.sendsOn(rc) || !lacksLeader(resp) && !c.b.mayMissTopic(resp) {
 		return false
@@ -192,7 +199,7 @@ func (b *Broker) describeHealth(rc *request.Context, asked, answer *kmsg.Tags) {
 	adminapi.Put(answer, adminapi.HealthTag, out)
 }
 
-// unknownRacks returns the first of the racks in which leaders should be, and no node is.
+// unknownRacks returns the first few preferred leader racks that contain no node.
 func (b *Broker) unknownRacks(img *metadata.Image) []string {
 	const most = 10
 	unknown := map[string]bool{}

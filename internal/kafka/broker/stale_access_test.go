@@ -32,7 +32,8 @@ func TestAQueuedRequestLosesItsPermission(t *testing.T) {
 		}, false},
 		"the user is created again": {config.AuthorizerEnforce, func(img *metadata.Image) {
 			again := auth.UserChange{User: "operator", Mechanism: auth.SCRAM256, Credential: img.Users.Credential("operator", auth.SCRAM256)}
-			img.Users = img.Users.With(nil, auth.UserChange{User: "operator", Mechanism: auth.SCRAM256}, auth.UserChange{User: "operator", Mechanism: auth.SCRAM512}).With(nil, again)
+			img.Users = img.Users.With(nil, auth.UserChange{User: "operator", Mechanism: auth.SCRAM256},
+				auth.UserChange{User: "operator", Mechanism: auth.SCRAM512}).With(nil, again)
 		}, false},
 	} {
 		f := newDryFleet(t, 1)

@@ -21,9 +21,9 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// checkStrangers refuses a change that begins to enforce ACLs while a node accepts every program as
-// a node of the cluster (config.AdmitsStrangers): nodes are not asked for permissions. A cluster
-// that enforces ACLs already goes on, and its nodes log an error.
+// checkPeerAuthentication refuses a change that begins to enforce ACLs while a node accepts
+// unauthenticated peers (config.AllowsUnauthenticatedPeers): requests from peers bypass authorization. A cluster
+// that enforces ACLs already keeps running, and its nodes log an error.
 func (b *Broker) checkStrangers(ctx context.Context, img *metadata.Image, a alteration) error {
 	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" || b.guard.Settings(img).Mode == config.AuthorizerEnforce {
 		return nil
@@ -35,12 +35,14 @@ func (b *Broker) checkStrangers(ctx context.Context, img *metadata.Image, a alte
 	if len(open) == 0 {
 		return err
 	}
-	return request.Coded(kerr.InvalidRequest, fmt.Sprintf("ACLs would protect nothing: any program that reaches the port for other nodes (--raft-addr) of node %s can join the cluster without a certificate, and read everything. "+
+	return request.Coded(kerr.InvalidRequest, fmt.Sprintf("ACLs would protect nothing: "+
+		"any program that reaches the port for other nodes (--raft-addr) of node %s can join the cluster "+
+		"without a certificate, and read everything. "+
 		"Start every node with --certs-dir (chronik cert node makes certificates), and without --peer-tls=optional. Then try again.", strings.Join(open, ", ")))
 }
 
-// openNodes returns the ids of the live nodes that accept any program as a node of the cluster.
-// Nodes of earlier releases do not report this.
+// openNodes returns the ids of the live nodes that accept unauthenticated peers. Nodes of earlier
+// releases do not report this.
 func (b *Broker) openNodes(ctx context.Context, img *metadata.Image) (open []string, err error) {
 	values, err := b.configOfNodes(ctx, img, config.NodePorts)
 	for _, id := range slices.Sorted(maps.Keys(values)) {
@@ -69,8 +71,8 @@ func (b *Broker) configOfNodes(ctx context.Context, img *metadata.Image, name st
 			defer mu.Unlock()
 			all[id] = values
 			if err != nil && b.env.Cluster.Live(id) {
-				b.env.Logger.Warn("can't read a config of another node, which a decision about permissions needs", "node", id, "config", name, "error", err)
-				silent = request.Coded(kerr.RequestTimedOut, fmt.Sprintf("Node %d has not told its config %s, on which this change depends. Try again.", id, name))
+				b.env.Logger.Warn("can't read a config of another node, which an authorization check needs", "node", id, "config", name, "error", err)
+				silent = request.Coded(kerr.RequestTimedOut, fmt.Sprintf("Node %d has not reported its config %s, on which this change depends. Try again.", id, name))
 			}
 		})
 	}
@@ -88,7 +90,9 @@ func (b *Broker) configOfNode(ctx context.Context, node int32, name string) (val
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.SetVersion(4)
 	req.IncludeSynonyms = true
-	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(node)), ConfigNames: []string{name}}}
+	req.Resources = []kmsg.DescribeConfigsRequestResource{
+		{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(node)), ConfigNames: []string{name}},
+	}
 	answer, err := b.env.AskPeer(ctx, access.OwnPermit, node, req)
 	// A node that has just started may be live before this node has connected to it.
 	for errors.Is(err, transport.ErrPeerDown) && b.env.Cluster.Live(node) && ctx.Err() == nil {

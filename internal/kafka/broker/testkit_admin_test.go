@@ -48,9 +48,15 @@ type adminCluster struct {
 }
 
 func newAdminCluster() *adminCluster {
-	c := &adminCluster{lead: true, indexes: map[int32]uint64{}, dead: map[int32]bool{}, leaders: map[uint64]int32{metadata.MetadataGroup: 2}, parts: map[string]*adminPartition{}}
+	c := &adminCluster{
+		lead: true, indexes: map[int32]uint64{}, dead: map[int32]bool{},
+		leaders: map[uint64]int32{metadata.MetadataGroup: 2}, parts: map[string]*adminPartition{},
+	}
 	c.changed = sync.NewCond(&c.mu)
-	c.img = &metadata.Image{ClusterID: "cluster-id-of-22-chars", Index: 10, Nodes: map[int32]*metadata.Node{}, BrokerConfigs: map[int32]map[string]string{}, NextGroup: 2}
+	c.img = &metadata.Image{
+		ClusterID: "cluster-id-of-22-chars", Index: 10, Nodes: map[int32]*metadata.Node{},
+		BrokerConfigs: map[int32]map[string]string{}, NextGroup: 2,
+	}
 	for id := int32(1); id <= 3; id++ {
 		c.img.Nodes[id] = &metadata.Node{ID: id, KafkaHost: fmt.Sprintf("host%d", id), KafkaPort: 9090 + id}
 	}
@@ -60,7 +66,10 @@ func newAdminCluster() *adminCluster {
 
 func (c *adminCluster) broker(t *testing.T) *Broker {
 	t.Helper()
-	b, err := New(Config{Partitions: c, Controller: c, Cluster: c, Forwarder: c, RequestTimeout: time.Minute, Logger: slog.New(slog.DiscardHandler), Registerer: c.reg})
+	b, err := New(Config{
+		Partitions: c, Controller: c, Cluster: c, Forwarder: c, RequestTimeout: time.Minute,
+		Logger: slog.New(slog.DiscardHandler), Registerer: c.reg,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

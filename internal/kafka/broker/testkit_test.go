@@ -64,7 +64,7 @@ type fleetNode struct {
 	reg    *prometheus.Registry
 	hosted func(topic string, p int32) bool // nil for all partitions
 	old    *metadata.Image                  // the node's image if its metadata is out of date, otherwise nil; f.mu guards it
-	health atomic.Pointer[health.Status]    // nil stands for allSound
+	health atomic.Pointer[health.Status]    // nil stands for allHealthy
 }
 
 func newFleet(t testing.TB, n int, edit ...func(id int32, c *Config)) *fleet {
@@ -74,8 +74,11 @@ func newFleet(t testing.TB, n int, edit ...func(id int32, c *Config)) *fleet {
 		node := f.nodes[id]
 		var err error
 		node.srv, err = server.New(server.Config{
-			Listeners: []server.ListenerConfig{{Name: "PLAINTEXT", Addr: "127.0.0.1:0"}, {Name: "one", Addr: "127.0.0.1:0"}, {Name: "sasl", Protocol: config.SASLPlaintext, Addr: "127.0.0.1:0"}},
-			Handler:   node.b, Logger: slog.New(slog.DiscardHandler), Registerer: node.reg,
+			Listeners: []server.ListenerConfig{
+				{Name: "PLAINTEXT", Addr: "127.0.0.1:0"}, {Name: "one", Addr: "127.0.0.1:0"},
+				{Name: "sasl", Protocol: config.SASLPlaintext, Addr: "127.0.0.1:0"},
+			},
+			Handler: node.b, Logger: slog.New(slog.DiscardHandler), Registerer: node.reg,
 		})
 		if err == nil {
 			err = node.srv.Start()

@@ -39,8 +39,8 @@ type transactionCalls struct {
 	ends map[int32]*endQueue // by node
 }
 
-// endQueue has the markers for one node that are not sent yet. Those that come while calls are
-// under way go together.
+// endQueue holds the unsent transaction markers for one node. Markers that arrive while calls are in
+// flight are batched.
 type endQueue struct {
 	waiting []ending
 	calls   int
@@ -313,8 +313,7 @@ func (b *Broker) handleEnd(ctx context.Context, body []byte) ([]byte, error) {
 	for i := range all {
 		b.endHere(all[i].RaftGroup, all[i].Ending, func(err error) { outcomes[i].Set(struct{}{}, err) })
 	}
-	// Those that can't be told in time are sent again, and must not keep the others from being
-	// told.
+	// Markers that don't complete in time are sent again, and must not delay the results of the others.
 	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, request.CallTimeout*2/3)
 	defer cancel()
 	codes := make([]int16, len(all))
@@ -328,14 +327,16 @@ func (b *Broker) handleEnd(ctx context.Context, body []byte) ([]byte, error) {
 // fromTransactionCoordinator forwards a request about a transactional id to the coordinator if that
 // is necessary, and returns the answer. If answer is nil, this node must answer: with err if that
 // is set, otherwise from its own coordinator.
-func (b *Broker) fromTransactionCoordinator(ctx context.Context, rc *request.Context, may access.Permit, id string, req kmsg.Request) (answer kmsg.Response, err error) {
+func (b *Broker) fromTransactionCoordinator(
+	ctx context.Context, rc *request.Context, may access.Permit, id string, req kmsg.Request,
+) (answer kmsg.Response, err error) {
 	if b.cfg.Transactions == nil {
 		return nil, txn.ErrNotAvailable
 	}
 	return b.fromLeader(ctx, rc, may, b.transactionPartition(b.env.Cluster.Image(), id), b.env.RequestTimeout, req)
 }
 
-// errStopping ends a connection without an answer, and without a line in the log.
+// errStopping closes a connection without a response or a log message.
 var errStopping = fmt.Errorf("this node stops, and the client finds another one at the same address: %w", net.ErrClosed)
 
 // fencedSince returns the error for a fenced producer: PRODUCER_FENCED from a version on, which

@@ -17,7 +17,7 @@ func uncleanRequest(req *kmsg.ElectLeadersRequest) (order adminapi.UncleanOrder,
 	return adminapi.ParseUncleanOrder(content[0]), true
 }
 
-// recoverPartitions answers such a request.
+// recoverPartitions handles an ElectLeaders request that has adminapi.UncleanTag.
 func (b *Broker) recoverPartitions(ctx context.Context, req *kmsg.ElectLeadersRequest, order adminapi.UncleanOrder) (kmsg.Response, error) {
 	var named map[string][]int32
 	if req.Topics != nil {

@@ -8,10 +8,10 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
-// Adaptive has a limit for each key on the bytes of produced batches in flight: a key is a
-// partition, or a node that batches are forwarded to. While a batch waits for capacity its
-// connection is not read, so that TCP holds the client back. Refusing the batch would be worse: a
-// client with several requests in flight would send it again behind those that were taken.
+// Adaptive has a limit for each key on the bytes of produced batches in flight: a key is a partition,
+// or a node that batches are forwarded to. While a batch waits for capacity its connection is not read,
+// so that TCP applies backpressure. Refusing the batch would be worse: a client with several requests
+// in flight would send it again behind those that were taken.
 //
 // A limit follows the time that batches take, because an accepted batch must be answered long
 // before its client gives up, on a slow disk as on a fast one. It is halved when a batch takes

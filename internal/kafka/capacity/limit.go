@@ -1,5 +1,5 @@
-// Package capacity bounds the bytes that requests hold. Requests that find no capacity wait for it,
-// in the order of their arrival.
+// Package capacity limits the memory that requests hold. Requests that exceed a limit wait in FIFO
+// order.
 package capacity
 
 import (

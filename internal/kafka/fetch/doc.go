@@ -1,13 +1,12 @@
-// Package fetch answers Fetch requests. An Engine owns a node's fetch sessions, and what the node has
-// learnt about the replicas and links of others.
+// Package fetch handles Fetch requests. An Engine owns a node's fetch sessions, and what the node has
+// learned about its peers' replicas and network links.
 //
-// A fetch takes no Raft step. It travels through the package in these steps:
+// A fetch needs no Raft round trip. It travels through the package in these steps:
 //
 //  1. The request and its session give the list of partitions (session.go).
-//  2. Each partition is checked against the client's permissions, and gets the replica that answers
-//     for it (read.go). A consumer in another rack may be sent to a follower (nearest.go).
-//  3. In one-address mode, other nodes are asked for the partitions that this node can't serve
-//     (remote.go).
+//  2. Each partition is authorized, and gets the replica that serves it (read.go). A consumer in
+//     another rack may be sent to a follower (nearest.go).
+//  3. In proxy mode, other nodes are asked for the partitions that this node can't serve (remote.go).
 //  4. The fetch reserves memory, and reads the local partitions.
 //  5. If that is not enough, it waits for a change, checks the permissions again, and reads again
 //     (poll.go).

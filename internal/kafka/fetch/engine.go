@@ -27,7 +27,7 @@ type Config struct {
 	Sessions, SessionPartitions int
 	// RackAware lets a consumer that names its rack read from a replica in that rack.
 	RackAware bool
-	// DownloadWait returns remote.fetch.max.wait.ms. It is nil for a node without a bucket.
+	// DownloadWait returns remote.fetch.max.wait.ms. It is nil for a node without object storage.
 	DownloadWait func() time.Duration
 }
 

@@ -24,10 +24,9 @@ import (
 //     leader again.
 //
 // Before step 2 the leader asks the follower whether it can serve consumers: its replica must be
-// undamaged, know the leader, and have everything committed that the leader has. So no consumer is
-// sent to a replica that is damaged or behind. It is not sent to a node of an earlier release
-// either: such a node does not know the question, and refuses consumers of partitions that it does
-// not lead.
+// intact, know the leader, and have everything committed that the leader has. So no consumer is sent to
+// a replica that is corrupt or behind. It is not sent to a node of an earlier release either: such a
+// node does not support the call, and refuses consumers of partitions that it does not lead.
 //
 // A follower agrees only if it would serve the consumer. Otherwise the consumer would go back and
 // forth between the two nodes without records.
@@ -164,12 +163,13 @@ func (op *fetchOp) askReadable(ctx context.Context, node int32, reads []int) {
 	}
 }
 
-// wayBack returns the leader as the replica to read from if this node refuses a consumer of its
-// rack, else -1. franz-go before 1.22.4 leaves a follower only when it learns of a later leader
+// redirectToLeader returns the leader as the replica to read from if this node refuses a consumer of
+// its rack, else -1. franz-go before 1.22.4 leaves a follower only when it learns of a later leader
 // epoch. In Kafka the removal of a replica begins a new epoch, but here an epoch is a Raft term.
 //
 // franz-go and librdkafka ignore the error of an answer that names a replica, and do not ask for
-// metadata. So wayBack never returns this node, and requires the client to name the leader's epoch.
+// metadata. So redirectToLeader never returns this node, and requires the client to name the leader's
+// epoch.
 func (op *fetchOp) wayBack(r *fetchRead) int32 {
 	if !op.nearby {
 		return -1
@@ -208,7 +208,7 @@ func (e *Engine) AnswerReadable(ctx context.Context, body []byte) ([]byte, error
 		if !ok || !keepsUp(e.env.Cluster, want.RaftGroup) {
 			continue
 		}
-		for !late && sound(p) && p.HighWatermark() < want.HighWatermark { // sound, because a closing replica ends each wait at once
+		for !late && sound(p) && p.HighWatermark() < want.HighWatermark { // A closing replica ends each wait at once, and fails canServe.
 			poll.Wait(p, want.HighWatermark-1, false)
 			late = clock.Select(e.env.Clock, poll.C(), expired, ctx.Done()) != 0
 		}
@@ -222,7 +222,7 @@ func (e *Engine) AnswerReadable(ctx context.Context, body []byte) ([]byte, error
 	return proxy.EncodeLogStarts(starts), nil
 }
 
-// sound says whether a replica can serve consumers as a follower: it is not damaged, and knows a
+// canServe says whether a replica can serve consumers as a follower: it is not corrupt, and knows a
 // leader. The check reads no records.
 func sound(p request.Partition) bool {
 	_, err := p.Fetch(partition.FetchRequest{Offset: max(p.HighWatermark(), p.LogStart()), CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Follower: true})

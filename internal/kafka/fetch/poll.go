@@ -15,7 +15,7 @@ import (
 // A fetch is answered at once in these cases:
 //   - It has at least the bytes that the client asks for (fetch.min.bytes).
 //   - It has some bytes, and left out records because it reached a limit, the end of a segment or
-//     damage. Waiting would not bring more.
+//     corruption. Waiting would not bring more.
 //   - A partition has an error that the client has not been told of, a log that diverges from the
 //     client's, or a replica in the client's rack.
 //   - There is nothing to wait for.
@@ -80,7 +80,7 @@ func (op *fetchOp) run(ctx context.Context) {
 		last := false
 		expired, stop := clock.After(clk, until.Sub(clk.Now()))
 		switch clock.Select(clk, poll.C(), remote, expired, e.env.Draining, ctx.Done(), op.downloaded) {
-		case 0, 5: // a partition has changed, or its records have come from the bucket
+		case 0, 5: // a partition has changed, or its records have come from object storage
 		case 1: // another node has answered
 			op.remote.takeArrived()
 			endSoon() // the other nodes are not asked again in this fetch
@@ -108,7 +108,8 @@ func (op *fetchOp) enough() bool {
 	return op.starved || op.urgent || op.bytes >= op.minBytes && !op.awaitsBucket() || op.more && op.bytes > 0
 }
 
-// awaitsBucket reports whether a client's fetch has no records, and some are on their way.
+// awaitsBucket reports whether a client's fetch has no records, and some are being downloaded from
+// object storage.
 func (op *fetchOp) awaitsBucket() bool {
 	if op.e.cfg.DownloadWait == nil || op.bytes > 0 || op.starved || op.urgent || op.rc.FromPeer {
 		return false
@@ -121,14 +122,14 @@ func (op *fetchOp) awaitsBucket() bool {
 	return false
 }
 
-// downloading reports whether a read without records is one of a tiered topic that has some. It may
-// be another node's.
+// downloading reports whether an empty read is of a tiered topic that has records beyond the fetch
+// offset. The read may have been made by another node.
 func (r *fetchRead) downloading() bool {
 	return r.err == nil && r.part.offset < r.res.LastStable && r.topic != nil && metadata.Tiered(r.topic.Configs)
 }
 
-// refuseLate answers with an error that clients retry if the wait for the bucket was in vain. Only
-// a client that asks for no minimum needs that: it may take an empty answer for the end of the log.
+// refuseLate sets a retriable error if the download from object storage did not finish in time. Only a
+// client with MinBytes 0 needs that: it may mistake an empty response for the end of the log.
 func (op *fetchOp) refuseLate() {
 	if op.req.MinBytes > 0 || !op.awaitsBucket() {
 		return
@@ -154,7 +155,7 @@ func (op *fetchOp) awaited(r *fetchRead) int64 {
 	return r.local.Readable(op.committed)
 }
 
-// judge decides how the last read affects the wait, by the rules at the top of this file.
+// classifyRead decides how the last read affects the wait, by the rules at the top of this file.
 func (op *fetchOp) judge() {
 	op.urgent, op.repeats = false, false
 	anyExists := false // some partition exists, and can be waited for

@@ -44,7 +44,7 @@ type fetchOp struct {
 	req      *kmsg.FetchRequest
 	plan     *plan
 	reads    []fetchRead
-	remote   *remoteFetch // the partitions that other nodes must read, in one-address mode; nil if there are none
+	remote   *remoteFetch // the partitions that other nodes must read, in proxy mode; nil if there are none
 	wanted   int          // the most bytes that the client and the configuration allow
 	maxBytes int          // the same, or less if memory is short
 	minBytes int
@@ -63,7 +63,8 @@ type fetchOp struct {
 	urgent  bool // the client must be told something at once
 	repeats bool // there are errors that the client has been told of before
 
-	// downloaded receives when records have come from the bucket. It is nil until some are missed.
+	// downloaded receives when records have come from object storage. It is nil until a read needs a
+	// download.
 	downloaded chan struct{}
 }
 
@@ -116,8 +117,8 @@ func (op *fetchOp) needsLeader() bool {
 	return op.rc.Mode.Name == request.HTTPListener && op.req.MaxWaitMillis == 0
 }
 
-// refuse withholds a partition that the client may not read. A topic that does not exist is refused
-// by its name, as one that exists.
+// refuse excludes a partition that the client may not read. A missing topic is authorized by its name,
+// like an existing one.
 func (op *fetchOp) refuse(r *fetchRead) {
 	name := r.part.Topic
 	if r.topic != nil {
@@ -345,8 +346,8 @@ func (e *Engine) currentLeader(mode request.ListenerConfig, raftGroup uint64) pr
 // size returns the bytes of the records that were read.
 func (r *fetchRead) size() int { return len(r.res.Records) + int(r.res.Span.Size) }
 
-// readableBy keeps the filler at a log's end from clients of the oldest version of Fetch.
-// kafka-python 2.0 fails on an answer whose only batch is empty.
+// readableBy hides the empty filler batch at the end of a log from clients of the oldest Fetch version.
+// kafka-python 2.0 fails on a response whose only batch is empty.
 func readableBy(version int16, records []byte) []byte {
 	if version <= 4 && len(records) == record.BatchOverhead {
 		if h, _ := record.ParseHeader(records); h.IsFiller() {

@@ -20,8 +20,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
-// remoteFetch fetches the partitions for which this node does not answer, in one-address mode. It
-// asks their leaders, each node with one request.
+// remoteFetch fetches the partitions for which this node does not answer, in proxy mode. It asks their
+// leaders, each node with one request.
 //
 // Scarce memory goes to the first partition with records, and not to the fastest node. Clients and
 // sessions put the partitions first that got no records, so every partition gets its turn.
@@ -50,12 +50,12 @@ const latePeer = 500 * time.Millisecond
 // between nodes, together with the lists of partitions and of aborted transactions.
 const peerFetchBytes = transport.MaxBodyBytes / 2
 
-// A lowered limit of fetchSizes is leastFetchSize or more, and ends after fetchSizeLife. Small
-// answers do not raise it, and it could keep a large batch behind them out for ever.
+// A lowered limit in fetchSizes is at least leastFetchSize, and expires after fetchSizeLife. Small
+// responses do not raise the limit, so without expiry it could block a large batch behind them forever.
 const leastFetchSize, fetchSizeLife = 128 << 10, time.Minute
 
-// fetchSizes bounds the records that each node is asked for by what arrives in time. A client
-// repeats a fetch that has failed, so over a slow or busy link it would otherwise never advance.
+// fetchSizes adapts the fetch size for each peer to what the peer can deliver in time. A client repeats
+// a fetch that has failed, so over a slow or busy link it would otherwise never advance.
 type fetchSizes struct {
 	mu sync.Mutex
 	m  map[int32]fetchSize // by node
@@ -323,7 +323,10 @@ func (rf *remoteFetch) take(node int32, resp *kmsg.FetchResponse, err error) {
 			if r.err = kerr.TypedErrorForCode(p.ErrorCode); r.err == kerr.UnknownTopicID && rf.op.req.Version < 13 {
 				r.err = kerr.UnknownTopicOrPartition // Clients that name topics do not know UNKNOWN_TOPIC_ID.
 			}
-			r.res = partition.FetchResult{Records: readableBy(rf.op.req.Version, p.RecordBatches), HighWatermark: p.HighWatermark, LastStable: p.LastStableOffset, LogStart: p.LogStartOffset}
+			r.res = partition.FetchResult{
+				Records: readableBy(rf.op.req.Version, p.RecordBatches), HighWatermark: p.HighWatermark,
+				LastStable: p.LastStableOffset, LogStart: p.LogStartOffset,
+			}
 			for _, a := range p.AbortedTransactions {
 				r.res.Aborted = append(r.res.Aborted, segment.AbortedTxn{ProducerID: a.ProducerID, First: a.FirstOffset})
 			}

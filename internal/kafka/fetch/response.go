@@ -133,7 +133,7 @@ func (f *fetchResponse) AppendParts(dst []byte) (encoded []byte, parts []payload
 // cheaper to copy smaller ones.
 const spliceMin = 4 << 10
 
-// spliceMark takes the place of records while the rest of a response is encoded. It is random, so
+// spliceMark is a placeholder for records while the rest of a response is encoded. It is random, so
 // that no client can have it appear elsewhere in a response.
 var spliceMark = func() []byte {
 	m := make([]byte, 16)

@@ -1,5 +1,5 @@
-// Package payload describes the answers that internal/kafka/broker makes and internal/kafka/server sends. The
-// parts of an answer are in memory or in files.
+// Package payload represents the responses that internal/kafka/broker builds and internal/kafka/server
+// sends. The parts of a response are in memory or in files.
 package payload
 
 import (

@@ -46,7 +46,7 @@ type produceSlot struct {
 	part        *metadata.Partition // nil if the batch was refused before it got to a partition
 	records     []byte              // nil once it need not be sent again
 	header      [headerBytes]byte   // as the client sent it: a partition that takes a batch changes its header
-	verdict     *partition.Verdict  // nil unless the topic demands a schema
+	verdict     *partition.Verdict  // nil unless the topic has schema validation enabled
 	sequence    proxy.Sequence
 	to          proxy.Leader // where it was sent last
 	incarnation uint32
@@ -109,7 +109,7 @@ func (c *Conn) Start(ctx context.Context, rc *request.Context, req *kmsg.Produce
 		}
 	}
 	rc.Quota.Spend(quota.ProduceRate, float64(size)) // refused batches count too
-	if req.Acks == 0 {                               // Clients close the connection behind such records, which are written all the same.
+	if req.Acks == 0 {                               // The records are written even if the client closes the connection right after them.
 		return func(context.Context) (kmsg.Response, error) { return call.finish(ctx) }
 	}
 	return call.finish
@@ -188,7 +188,8 @@ func (c *produceCall) check(t *metadata.Topic, records []byte) *kerr.Error {
 		return kerr.InvalidRequiredAcks
 	case t.Internal, t.OfRegistry():
 		return kerr.InvalidTopicException
-	case transactional(records) && (c.req.TransactionID == nil || !e.cfg.Transactions || !e.env.Guard.May(c.rc.Subject, auth.Write, auth.TransactionalID, *c.req.TransactionID)):
+	case transactional(records) && (c.req.TransactionID == nil || !e.cfg.Transactions ||
+		!e.env.Guard.May(c.rc.Subject, auth.Write, auth.TransactionalID, *c.req.TransactionID)):
 		return kerr.TransactionalIDAuthorizationFailed
 	case len(records) == 0, len(records) > magicAt && records[magicAt] != 2:
 		return kerr.InvalidRecord

@@ -8,16 +8,16 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
-// Two kinds of producers can't be redirected (redirects): those in one-address mode, and those that
-// pipeline batches without sequences. Their batches would go on passing through a node that is sick or
-// cut off. So that node closes their connections, after the answers to all earlier requests, as it
-// does when it stops. A producer with acks=0 stays,
-// because it would lose the records that are on their way.
+// Two kinds of producers can't be redirected (redirects): those in proxy mode, and those that pipeline
+// batches without sequences. Their batches would go on passing through a node that is degraded or
+// network-partitioned. So that node closes their connections, after the answers to all earlier
+// requests, as it does when it stops. A producer with acks=0 stays, because it would lose the records
+// that are on their way.
 
-// errDismissed ends a connection without a line in the log.
+// errEvicted ends a connection without a line in the log.
 var errDismissed = fmt.Errorf("another node can serve the producer better: %w", net.ErrClosed)
 
-// dismissed says whether the connection ends in place of this request.
+// evicted reports whether to close the connection instead of handling this request.
 func (c *produceCall) dismissed() bool {
 	if c.req.Acks == 0 {
 		c.conn.unacknowledged.Store(true)

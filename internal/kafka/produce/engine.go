@@ -26,7 +26,7 @@ type Config struct {
 	WaitingBytes int
 	// Transactions says whether the node takes the batches of transactions.
 	Transactions bool
-	// Schemas is needed for topics that demand a schema.
+	// Schemas is needed for topics with schema validation.
 	Schemas Schemas
 }
 
@@ -75,9 +75,10 @@ func New(env *request.Env, cfg Config) (*Engine, error) {
 			Leaderless: proxy.LeaderChanges{Clock: env.Clock, Age: cfg.LeaderWait, Lapse: failuresLapse},
 		},
 		metrics: metrics{
-			produced:  counter("produced_bytes_total", "Bytes of record batches received from clients."),
-			forwarded: counter("forwarded_batches_total", "Batches forwarded to their leader's node: from clients with stale metadata, or in one-address mode."),
-			resent:    counter("resent_batches_total", "Batches sent again because their leader had changed, or had no capacity."),
+			produced: counter("produced_bytes_total", "Bytes of record batches received from clients."),
+			forwarded: counter("forwarded_batches_total", "Batches forwarded to their leader's node: "+
+				"from clients with stale metadata, or behind a single endpoint (proxy mode)."),
+			resent: counter("resent_batches_total", "Batches sent again because their leader had changed, or had no capacity."),
 		},
 	}
 	if err := env.Register(e.metrics.produced, e.metrics.forwarded, e.metrics.resent); err != nil {
@@ -101,7 +102,7 @@ type Conn struct {
 	produced       bool        // a request was begun, so further ones wait for a quota before they are read
 	unacknowledged atomic.Bool // a request had acks=0
 	opened         time.Time
-	dismissed      bool // no further batch is taken (dismiss.go)
+	dismissed      bool // no further batch is taken (evict.go)
 }
 
 // Connect returns the state of a new connection.

@@ -45,7 +45,9 @@ func (e *Engine) produceForwarded(f *proxy.Batch, followsFailure bool, done func
 		notLeader(fmt.Sprintf("the batch was forwarded to the leader of epoch %d, which does not lead any more", f.Epoch))
 		return
 	}
-	produceLocal(p, f.Epoch, f.Transaction, f.Verdict, f.Records, func(r partition.ProduceResult) { done(e.outcomeOf(r, img, request.ListenerConfig{}, f.RaftGroup)) })
+	produceLocal(p, f.Epoch, f.Transaction, f.Verdict, f.Records, func(r partition.ProduceResult) {
+		done(e.outcomeOf(r, img, request.ListenerConfig{}, f.RaftGroup))
+	})
 }
 
 // ProduceOwn sends a batch of this node's own to the leader of a Raft group, once. Unless it returns

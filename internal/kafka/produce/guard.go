@@ -10,15 +10,16 @@ import (
 	"github.com/chronik-go/chronik/internal/schema/guard"
 )
 
-// Schemas is the schema registry, as far as topics that demand a schema need it.
+// Schemas is the part of the schema registry that schema validation needs.
 type Schemas interface {
-	// Deny returns the claims that are false. It may wait, and fails after the timeout.
+	// Deny returns the schema references that are invalid. It may wait, and fails after the timeout.
 	Deny(ctx context.Context, claims []guard.Claim, timeout time.Duration) ([]guard.Claim, error)
 }
 
-// judge gives batch i its verdict if its topic demands a schema. It waits for the registry if the
-// batch names a schema that this node does not know. The connection is not read during that time,
-// so its batches stay in order. judge returns false if it has failed the batch for lack of an answer.
+// validateSchemas stores the validation result of batch i if its topic has schema validation enabled.
+// It waits for the registry if the batch names a schema that this node does not know. The connection is
+// not read during that time, so its batches stay in order. It returns false if it has failed the batch
+// because the registry did not respond.
 func (c *produceCall) judge(ctx context.Context, i int) bool {
 	s := &c.slots[i]
 	if !guard.Applies(s.topic) {
@@ -30,7 +31,7 @@ func (c *produceCall) judge(ctx context.Context, i int) bool {
 	})
 	if err != nil {
 		o := proxy.Refused(kerr.RequestTimedOut)
-		o.Message = "not written, because the topic demands a schema, and the registry can't be asked: " + err.Error()
+		o.Message = "not written, because the topic requires schema validation, and the schema registry is unavailable: " + err.Error()
 		o.BreaksRoute = true
 		c.complete(i, o)
 		return false

@@ -50,7 +50,8 @@ func (e *Engine) outcomeOf(r partition.ProduceResult, img *metadata.Image, mode 
 // error that clients retry, because a later batch would overtake the retry. There are two
 // exceptions, in which this node must not send the batch again or wait for it:
 //   - A corrupt batch is at fault itself, and some clients give it up.
-//   - An early batch must come again from its client, to show that no batch is before it.
+//   - A batch with partition.ErrEarlyBatch must be resent by its client, to show that no batch is
+//     before it.
 //
 // After the other errors, later batches of an idempotent producer fail by their sequence.
 func breaksRoute(err error) bool {
@@ -104,7 +105,7 @@ func (c *produceCall) finish(ctx context.Context) (kmsg.Response, error) {
 	return nil, nil
 }
 
-// seal fixes the outcomes. A batch that has none by now may be written later, or never.
+// seal freezes the outcomes. A batch that has none by now may be written later, or never.
 func (c *produceCall) seal() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -12,9 +12,9 @@ import (
 )
 
 // This node sends a batch again if the batch is certainly not in the log and did not fail through a
-// fault of its own: its leader handed over, was cut off, or had no capacity. If the client were
-// told instead, it would send the batch again behind those that it has sent since, and a client
-// that does not retry would lose the batch.
+// fault of its own: its leader transferred leadership, was network-partitioned, or had no capacity. If
+// the client were told instead, it would send the batch again behind those that it has sent since, and
+// a client that does not retry would lose the batch.
 //
 // The batches stay in order for two reasons. The requests of a connection are finished one after
 // the other. And nothing new is sent on a broken route until the batches before it are settled

@@ -16,8 +16,8 @@ import (
 // forwards the batch.
 //
 // A client is redirected if it has had the time to learn of the leader by itself, or if this node is
-// sick or does not keep up with that leader. There are two exceptions,
-// in which its batches are forwarded until it looks up the leader:
+// degraded or does not keep up with that leader. There are two exceptions, in which its batches are
+// forwarded until it looks up the leader:
 //   - A client with acks=0 would not send the refused batch again.
 //   - A client that pipelines batches without sequences would send it again after later ones.
 func (c *produceCall) redirects(s *produceSlot) bool {
@@ -33,8 +33,8 @@ func (c *produceCall) redirects(s *produceSlot) bool {
 	return c.routes().Redirect(s.part.Group, s.to, old)
 }
 
-// takeTurn puts a batch on its route, to the current leader. It returns false if the batch must
-// fail, because one before it failed for good, or is not settled and can't be waited for.
+// enterRoute puts a batch on its route, to the current leader. It returns false if the batch must fail,
+// because one before it failed for good, or is not settled and can't be waited for.
 func (c *produceCall) takeTurn(ctx context.Context, i int) bool {
 	s, clk := &c.slots[i], c.e.env.Clock
 	raftGroup := s.part.Group
@@ -119,7 +119,10 @@ func (c *produceCall) send(ctx context.Context, i int, again bool) {
 		return
 	}
 	e.metrics.forwarded.Inc()
-	batch := &proxy.Batch{RaftGroup: raftGroup, Epoch: s.to.Epoch, Conn: c.conn.id, Incarnation: s.incarnation, Transaction: transaction, Verdict: s.verdict, Records: s.records}
+	batch := &proxy.Batch{
+		RaftGroup: raftGroup, Epoch: s.to.Epoch, Conn: c.conn.id, Incarnation: s.incarnation,
+		Transaction: transaction, Verdict: s.verdict, Records: s.records,
+	}
 	routes.Forward(e.env.Forwarder, s.to.Node, batch, func(o proxy.Outcome) {
 		took := e.env.Clock.Now().Sub(began)
 		stream.Release(took, o.Err == nil)

@@ -22,7 +22,7 @@ type Batch struct {
 	Incarnation uint32
 	// Transaction is nil for a plain batch.
 	Transaction *partition.Transaction
-	// Verdict may be nil. Only its faults travel.
+	// Validation is the schema validation result, and may be nil. Only its record errors are sent.
 	Verdict *partition.Verdict
 	Records []byte
 }
@@ -33,8 +33,9 @@ const batchHeader = 1 + 8 + 4 + 8 + 4
 // are transactions, and then all nodes know it.
 const transactional = 2
 
-// faulty and the faults of a verdict stand before a batch of either format that has some. It is sent
-// only for topics that demand a schema, and then all nodes know it (transport.GuardVersion).
+// faulty marks a list of schema validation errors, which precedes a batch of either format that has
+// some. It is sent only for topics with schema validation, and then all nodes know it
+// (transport.GuardVersion).
 const faulty = 3
 
 // encode writes, big endian: format, Raft group, leader epoch, connection, incarnation of the

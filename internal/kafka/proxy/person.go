@@ -3,7 +3,7 @@ package proxy
 // Person identifies a user of another node's console. At most one of User and Certificate is not
 // empty.
 type Person struct {
-	// User has logged in with a password, and Certificate is the name in a certificate.
+	// User has authenticated with a password, and Certificate is the name in a certificate.
 	User, Certificate string
 	// Host is the IP address of the browser.
 	Host string

@@ -37,7 +37,10 @@ func NewReceiver(clk clock.Clock) *Receiver {
 //
 // The stream carries the batches of many connections. Checking a compressed batch takes time, so
 // each route has a queue of its own, and no route waits for another.
-func (r *Receiver) Receive(from int32, method uint16, body []byte, reply func(body []byte, err error), produce func(b *Batch, followsFailure bool, done func(Outcome))) {
+func (r *Receiver) Receive(
+	from int32, method uint16, body []byte, reply func(body []byte, err error),
+	produce func(b *Batch, followsFailure bool, done func(Outcome)),
+) {
 	if method != rpc.MethodProduce {
 		reply(nil, fmt.Errorf("broker: no forward method %#x", method))
 		return

@@ -1,12 +1,12 @@
-// Package proxy carries the requests of this node's clients to the nodes that can answer them, and
-// keeps produced batches in order on the way.
+// Package proxy forwards client requests to the nodes that can serve them, and keeps produced batches
+// in order on the way.
 //
-// There are two ways:
-//   - A produced batch goes to the node that leads its partition, over the ordered stream between
-//     nodes (Forward, Receiver). Routes keeps the batches of a connection in order, and Outcome is
-//     the answer.
-//   - Any other request goes as it is to a node that answers it as if a client had connected there
-//     (Ask, DecodeAsked). It never goes a second hop.
+// There are two paths:
+//   - A produced batch goes to the node that leads its partition, over the ordered stream between nodes
+//     (Forward, Receiver). Routes keeps the batches of a connection in order, and Outcome is the
+//     result.
+//   - Any other request is sent unchanged to a node that answers it as if a client had connected there
+//     (Ask, DecodeAsked). It is never forwarded twice.
 package proxy
 
 import (

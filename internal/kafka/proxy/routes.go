@@ -48,7 +48,7 @@ type route struct {
 	failed      bool      // a batch failed for good
 	told        time.Time // when the client was first told of that; zero before
 	leader      Leader
-	// incarnation tells the leader's node this route from the next one to the same partition.
+	// incarnation lets the leader's node distinguish this route from the next one to the same partition.
 	incarnation uint32
 	// settled is closed when the route fails or ends; nil if no batch waits for that.
 	settled chan struct{}

@@ -70,7 +70,7 @@ func (e *Env) Reserve(ctx context.Context, rc *Context, n int64) error {
 // noMemory refuses a request whose answer of n bytes finds no memory.
 func (e *Env) noMemory(rc *Context, n int64) error {
 	e.CountStarved(rc.Key)
-	return fmt.Errorf("%s: an answer of about %d KiB: %w", Name(rc.Key, rc.Version, rc.ClientID), n>>10, ErrBusy)
+	return fmt.Errorf("%s: a response of about %d KiB: %w", Name(rc.Key, rc.Version, rc.ClientID), n>>10, ErrBusy)
 }
 
 // ReserveAnswer is Reserve for an answer whose size a small request does not limit. It refuses an
@@ -163,7 +163,8 @@ func (e *Env) CheckAnswerSize(rc *Context, n int64) error {
 
 // AnswerTooLarge returns the error for an answer of n bytes, of which most are allowed.
 func AnswerTooLarge(rc *Context, n, most int64) error {
-	return fmt.Errorf("%s: the answer would have about %d KiB, and the limit is %d: ask for less at a time", Name(rc.Key, rc.Version, rc.ClientID), n>>10, most>>10)
+	return fmt.Errorf("%s: the response would have about %d KiB, and the limit is %d: ask for less at a time",
+		Name(rc.Key, rc.Version, rc.ClientID), n>>10, most>>10)
 }
 
 // ReleaseAbove releases the memory reserved beyond n bytes.

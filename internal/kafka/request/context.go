@@ -66,8 +66,8 @@ func (rc *Context) Reserved() int64 { return rc.held }
 // Unanswered says that the connection must end without an answer, because this node stops.
 func (rc *Context) Unanswered() bool { return rc.unanswered }
 
-// Abandoned says whether the client has closed the connection. The client may have gone on through
-// another node while this one stood still. Its old request would then undo newer ones. A request's
+// Abandoned says whether the client has closed the connection. The client may have continued through
+// another node while this one was stalled. Its old request would then undo newer ones. A request's
 // context does not end before the connection's reader finds the end of the stream.
 func (rc *Context) Abandoned() bool {
 	return rc.Session != nil && rc.Session.ClosedByClient()

@@ -42,7 +42,8 @@ type Partition interface {
 	// ProduceTransactional is ProduceIn for a batch of a transaction. It may have to ask the
 	// transaction's coordinator first.
 	ProduceTransactional(term uint64, t partition.Transaction, records []byte, done func(partition.ProduceResult))
-	// ProduceJudged is one of these two for a batch with a verdict. t is nil for a plain batch.
+	// ProduceValidated is ProduceIn or ProduceTransactional for a batch with a schema validation result. t is
+	// nil for a non-transactional batch.
 	ProduceJudged(term uint64, t *partition.Transaction, v partition.Verdict, records []byte, done func(partition.ProduceResult))
 	// EndTransaction ends a producer's transaction. done is called once, from any goroutine, and
 	// must not block.
@@ -86,7 +87,7 @@ type Partition interface {
 	Producers() []partition.ProducerState
 	// Size returns the bytes of record batches on disk.
 	Size() int64
-	// Damage returns the known damage of the replica.
+	// Damage returns the known corruption of the replica.
 	Damage() []partition.Damage
 	// NoteFetched counts bytes of records that clients have been sent.
 	NoteFetched(bytes int)

@@ -1,6 +1,6 @@
-// Package request has what the handlers of Kafka's APIs share: a request's Context, and the Env of
-// the node that answers it. It has the one table that maps the errors of the packages below to Kafka's
-// codes (errors.go).
+// Package request provides the shared infrastructure of the Kafka API handlers: a request's Context,
+// and the Env of the node that serves it. It has the one table that maps the errors of the packages
+// below to Kafka's codes (errors.go).
 //
 // A handler uses it in this order:
 //
@@ -9,7 +9,7 @@
 //     the request there, given a permit (peer.go).
 //  3. Otherwise it asks a Partition, a coordinator or the Controller (deps.go), and waits for the
 //     result. Every wait is bounded (wait.go).
-//  4. It reserves the memory of a large answer before it builds it (answers.go). An answer with
+//  4. It reserves the memory of a large response before it builds it (answers.go). A response with
 //     records holds their memory itself (HeldResponse).
-//  5. Env.Refusal turns an error into the answer's code and message, and counts it.
+//  5. Env.Refusal turns an error into the response's code and message, and counts it.
 package request

@@ -66,7 +66,7 @@ func NewEnv(cfg Config) (*Env, error) {
 		Built:         capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes/4)),
 		GroupCalls:    CallLimit{most: MaxGroupCalls},
 		Polls:         CallLimit{most: MaxPolls},
-		errors:        prometheus.NewCounterVec(MetricOpts("errors_total", "Errors answered, by API and Kafka error."), []string{"api", "error"}),
+		errors:        prometheus.NewCounterVec(MetricOpts("errors_total", "Errors returned, by API and Kafka error."), []string{"api", "error"}),
 	}
 	if err := e.Register(e.errors); err != nil {
 		return nil, err

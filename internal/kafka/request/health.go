@@ -7,24 +7,24 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/health"
 )
 
-// Health is the part of a node's Cluster that knows sick nodes.
+// Health is the part of a node's Cluster that knows degraded nodes.
 type Health interface {
-	// Health returns the latest verdict. It is never nil, and takes no lock.
+	// Health returns the latest health status. It is never nil, and takes no lock.
 	Health() *health.Status
 	// LeadsAny says whether a node is known to lead any Raft group.
 	LeadsAny(node int32) bool
 }
 
-// Sound says whether a node answers and is not sick. A request waits for such nodes only, unless
-// another one leads what the request is about.
+// Healthy reports whether a node is reachable and not degraded. A request waits only for healthy nodes,
+// unless another node leads the partition that it needs.
 func Sound(c Cluster, node int32) bool { return c.Live(node) && !c.Health().IsSick(node) }
 
-// briefStay is how long a node that can't forward keeps a new connection in one-address mode.
+// evictionGrace is how long a node that can't forward keeps a new connection in proxy mode.
 const briefStay = 3 * time.Second
 
-// Outstayed says whether a client should leave this node, which has become sick or was cut off since
-// the connection was opened. A load balancer may lead the client back. It is then served, unless this
-// node does not reach all leaders.
+// ShouldEvict reports whether to close a client's connection, because this node has become degraded or
+// network-partitioned since it was opened. If a load balancer sends the client back here, the new
+// connection is served, unless this node can't reach all leaders.
 func (e *Env) Outstayed(opened time.Time, mode ListenerConfig) bool {
 	h := e.Cluster.Health()
 	if !h.Shunned() {

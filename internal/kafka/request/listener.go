@@ -11,8 +11,8 @@ import (
 type ListenerConfig struct {
 	// Name is set for each connection by the broker. Empty stands for metadata.PlaintextListener.
 	Name string
-	// OneAddress is for clients that reach the cluster through one load balancer or tunnel, at
-	// Host:Port (one_address.go).
+	// OneAddress enables proxy mode (a single endpoint), for clients that reach the cluster through one
+	// load balancer or tunnel, at Host:Port (one_address.go).
 	OneAddress bool
 	Host       string
 	Port       int32 // 0 means the port that the listener is bound to
@@ -24,13 +24,13 @@ type ListenerConfig struct {
 const ConsoleListener = "(console)"
 
 // OlderListener replaces ConsoleListener for a node of an earlier release, which does not answer
-// another node's console. This node answers in its place, and asks it by the requests of one-address
-// mode, which every release knows. Facts that only the older node knows, about its disk and its
-// configs, are missing.
+// another node's console. This node answers in its place, and asks it by the requests of proxy mode,
+// which every release knows. Facts that only the older node knows, about its disk and its configs, are
+// missing.
 const OlderListener = "(console for an older node)"
 
 // HTTPListener is the listener of the requests that the HTTP gateway makes for its clients. It is in
-// one-address mode, but its metadata name the real leaders and replicas.
+// proxy mode, but its metadata name the real leaders and replicas.
 const HTTPListener = "(http)"
 
 // Private says whether the listener has no socket, because the node itself makes its requests.

@@ -5,11 +5,12 @@ import (
 	"time"
 )
 
-// complaintInterval is how often one kind of refusal is logged at most. Clients repeat refused
-// requests, and choose how often.
+// warningInterval is how often one kind of refusal is logged at most. Clients repeat refused requests,
+// and choose how often.
 const complaintInterval = 10 * time.Second
 
-// complaints logs refusals that clients may not explain to their users.
+// warningLimiter rate-limits log messages about rejected requests, which clients may not explain to
+// their users.
 type complaints struct {
 	mu    sync.Mutex
 	kinds map[string]*complaint // by message, of which there are a few
@@ -20,7 +21,7 @@ type complaint struct {
 	left int // not logged since
 }
 
-// Complain logs a refusal at WARN, unless one of its kind was logged a moment ago.
+// WarnRateLimited logs a refusal at WARN, unless one of its kind was logged a moment ago.
 func (e *Env) Complain(message string, args ...any) {
 	now := e.Clock.Now()
 	e.complaints.mu.Lock()
@@ -49,7 +50,8 @@ func (e *Env) Complain(message string, args ...any) {
 // MissingForTransaction logs that a transaction writes to a topic or partition that does not exist.
 // Many clients only tell their users that the transaction has failed.
 func (e *Env) MissingForTransaction(rc *Context, id, topic string, partition int32) {
-	e.Complain("a transaction writes to a partition that does not exist: create the topic, or correct its name in the client", "topic", ShortName(topic), "partition", partition,
+	e.Complain("a transaction writes to a partition that does not exist: create the topic, or correct its name in the client",
+		"topic", ShortName(topic), "partition", partition,
 		"id", ShortName(id), "client", ShortName(rc.Client()), "host", rc.Host())
 }
 

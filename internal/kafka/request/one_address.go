@@ -9,8 +9,8 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group"
 )
 
-// In one-address mode clients reach all nodes at one address: that of a load balancer or a tunnel.
-// Any node may receive any request:
+// In proxy mode (--one-address) clients reach all nodes through a single endpoint: that of a load
+// balancer or a tunnel. Any node may receive any request:
 //
 //  1. Every node names the same broker, at that address, as the leader of every partition and as
 //     every coordinator. So a client uses one connection for all partitions, and its batches stay in
@@ -20,10 +20,9 @@ import (
 //     addresses would have asked (Elsewhere). The other node answers, and does not forward the
 //     request again.
 
-// Elsewhere returns the node to which a request about a Raft group must be forwarded: in
-// one-address mode, its leader. It returns -1 if this node leads the group or, in other modes,
-// tells the client which node does. known is false if the request must be forwarded, and no leader
-// is known.
+// Elsewhere returns the node to which a request about a Raft group must be forwarded: in proxy mode,
+// its leader. It returns -1 if this node leads the group or, in other modes, tells the client which
+// node does. known is false if the request must be forwarded, and no leader is known.
 func (e *Env) Elsewhere(rc *Context, raftGroup uint64) (node int32, known bool) {
 	if !rc.Mode.OneAddress || rc.FromPeer {
 		return -1, true
@@ -36,15 +35,14 @@ func (e *Env) Elsewhere(rc *Context, raftGroup uint64) (node int32, known bool) 
 	}
 }
 
-// MayReachDeleted says whether a client that knows a topic which was created again may reach the
-// leader of the deleted one, on a node that has not heard of the change. A quorum must then confirm
-// the leader before an answer moves a consumer. That fails once the other replicas are deleted.
+// MayReachDeleted reports whether a request for a recreated topic may reach the leader of the deleted
+// one, on a node with stale metadata. A quorum must then confirm the leader before a response changes a
+// consumer's position. The confirmation fails once the other replicas are deleted.
 func (rc *Context) MayReachDeleted() bool { return rc.Mode.OneAddress || rc.FromPeer }
 
-// ImageWith returns this node's metadata. In one-address mode the client may have learnt of a new
-// topic from another node earlier than this node. So if has says that the metadata lacks something
-// that the request names, ImageWith waits for the latest metadata. outdated says that the wait has
-// failed.
+// ImageWith returns this node's metadata. In proxy mode the client may have learnt of a new topic from
+// another node earlier than this node. So if has says that the metadata lacks something that the
+// request names, ImageWith waits for the latest metadata. outdated says that the wait has failed.
 func (e *Env) ImageWith(ctx context.Context, rc *Context, has func(*metadata.Image) bool) (img *metadata.Image, outdated bool) {
 	img = e.Cluster.Image()
 	if !rc.Mode.OneAddress || has(img) {

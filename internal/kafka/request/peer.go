@@ -12,14 +12,14 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 )
 
-// In one-address mode (one_address.go), and for a few APIs in any mode, this node forwards its
-// clients' requests to other nodes. They answer as on an ordinary listener, and forward nothing
-// again. They do not check permissions, because this node has done that.
+// In proxy mode (one_address.go), and for a few APIs in any mode, this node forwards its clients'
+// requests to other nodes. They answer as on an ordinary listener, and forward nothing again. They do
+// not check permissions, because this node has done that.
 
-// ErrNoPermit refuses to forward a request about which nothing has decided.
-var ErrNoPermit = errors.New("broker: a request was to be forwarded, and nothing has decided whether the client may make it")
+// ErrNoPermit rejects forwarding a request that has not been authorized.
+var ErrNoPermit = errors.New("broker: can't forward a request that has not been authorized")
 
-// A connection between nodes carries 8,192 calls at a time. These limits leave room there for all
+// A connection between nodes carries 8,192 calls at a time. These limits leave capacity there for all
 // other calls.
 const (
 	MaxGroupCalls = 4096 // of Env.GroupCalls

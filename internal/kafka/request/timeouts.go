@@ -4,16 +4,16 @@ import "time"
 
 // This file has the timeouts and sizes that several kinds of requests have in common.
 
-// ReachWait is how long a request waits until this node knows and reaches the node that must answer
-// it, and ReachPause is the time between two attempts. In one-address mode the client has no other way
-// to that node, and would pause longer after each error.
+// ReachWait is how long a request waits until this node knows and reaches the node that must answer it,
+// and ReachPause is the time between two attempts. In proxy mode the client has no other way to that
+// node, and would pause longer after each error.
 const (
 	ReachWait  = 3 * time.Second
 	ReachPause = 50 * time.Millisecond
 )
 
-// CallTimeout bounds one call between a coordinator and the leader of a partition. The node that
-// was called may hang, and another one have taken over. Calls are harmless if they come twice.
+// CallTimeout bounds one call between a coordinator and the leader of a partition. The node that was
+// called may hang, and another one have taken over. The calls are idempotent.
 const CallTimeout = 3 * time.Second
 
 // RemoteGrace is how much longer a call may take than the wait that it asks for.

@@ -18,8 +18,8 @@ func Wait[T any](e *Env, ctx context.Context, bound time.Duration, start func(do
 	return o.Await(e, ctx, bound)
 }
 
-// WaitAtRest is Wait for a request whose processor time counts against a quota. The time spent
-// waiting does not count.
+// WaitUnmetered is Wait for a request whose CPU time counts against a quota. The time spent waiting
+// does not count.
 func WaitAtRest[T any](e *Env, ctx context.Context, rc *Context, start func(done func(T, error))) (T, error) {
 	o := &Future[T]{}
 	start(o.Set)

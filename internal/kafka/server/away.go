@@ -8,9 +8,8 @@ import "time"
 // of its address. So the server checks the sockets that are not being read.
 //
 // This check misses a closed connection if the client had sent more than the socket buffers hold,
-// because the end of the stream comes after that. So a connection that has waited for its quota for
-// a while is closed if a new one needs its place (makeRoom), and otherwise after
-// Config.IdleTimeout.
+// because the end of the stream comes after that. So a connection that has waited for its quota for a
+// while is closed if a new one needs its slot (evictThrottled), and otherwise after Config.IdleTimeout.
 
 // watchInterval is how often the server checks these sockets.
 const watchInterval = time.Second
@@ -75,8 +74,8 @@ func (c *conn) watch(now time.Time) {
 	}
 }
 
-// makeRoom closes a connection whose client has waited long for its quota (conn.yields), and says
-// whether there was one. With addr it closes only a connection from that address. The connection
+// evictThrottled closes a connection whose client has waited long for its quota (conn.evictable), and
+// says whether there was one. With addr it closes only a connection from that address. The connection
 // may take a moment to end. mu must be held.
 func (s *Server) makeRoom(addr string) bool {
 	for c := range s.conns {

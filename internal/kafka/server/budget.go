@@ -149,8 +149,8 @@ func (a *account) release() {
 	a.b.give(a.handOver())
 }
 
-// handOver resets a, and returns the number of bytes that it held. The caller must give them back.
-// a must be settled.
+// detach resets a, and returns the number of bytes that it held. The caller must give them back. a must
+// be settled.
 func (a *account) handOver() (n int64) {
 	n, a.bytes, a.grown = a.bytes, 0, 0
 	return n

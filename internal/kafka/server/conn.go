@@ -30,7 +30,7 @@ type conn struct {
 	draining atomic.Bool
 	served   atomic.Bool // see noteServed
 	held     atomic.Bool // the client waits for its quota
-	yields   atomic.Bool // Server.makeRoom may close the connection
+	yields   atomic.Bool // Server.evictThrottled may close the connection
 	shown    atomic.Pointer[x509.Certificate]
 
 	// Used by the reader only.

@@ -12,17 +12,17 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/payload"
 )
 
-// Login takes a frame of a client that has not logged in, without its size, and returns the frame
-// to answer with, nil for none. in says that the client has logged in, so that requests follow. An
+// Login takes a frame of a client that has not authenticated, without its size, and returns the frame
+// to answer with, nil for none. in says that the client has authenticated, so that requests follow. An
 // error closes the connection, once the answer has been sent; the handler logs it. Frames may be
 // shorter than a request's header, and their answers too.
 type Login = func(ctx context.Context, frame []byte) (answer []byte, in bool, err error)
 
-// maxLoginFrame bounds a frame of a client that has not logged in: Kafka's
+// maxLoginFrame bounds a frame of a client that has not authenticated: Kafka's
 // sasl.server.max.receive.size.
 const maxLoginFrame = 512 << 10
 
-// logIn gives the client's frames to the handler, one after another, until it has logged in. All of
+// logIn gives the client's frames to the handler, one after another, until it has authenticated. All of
 // it must be done within FirstTimeout. It returns false and no error if the server stops.
 func (c *conn) logIn(login Login) (in bool, err error) {
 	end := time.Now().Add(c.s.cfg.FirstTimeout)
@@ -34,7 +34,7 @@ func (c *conn) logIn(login Login) (in bool, err error) {
 		case c.draining.Load() && errors.Is(err, os.ErrDeadlineExceeded):
 			return false, nil
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			return false, &cutError{cutSilent, fmt.Errorf("no login within %s: %w", c.s.cfg.FirstTimeout, err)}
+			return false, &cutError{cutSilent, fmt.Errorf("authentication did not complete within %s: %w", c.s.cfg.FirstTimeout, err)}
 		case errors.Is(err, io.ErrUnexpectedEOF):
 			return false, io.EOF
 		default:
@@ -65,7 +65,11 @@ func (c *conn) loginFrame() ([]byte, error) {
 	}
 	size := binary.BigEndian.Uint32(prefix[:])
 	if size > maxLoginFrame {
-		return nil, &cutError{cutBad, fmt.Errorf("%w: its size is given as %d bytes, and at most %d are allowed before a client has logged in", ErrFrame, size, maxLoginFrame)}
+		return nil, &cutError{
+			cutBad,
+			fmt.Errorf("%w: its size is given as %d bytes, and at most %d are allowed before authentication",
+				ErrFrame, size, maxLoginFrame),
+		}
 	}
 	frame, err := readFrame(&c.in, int(size), loginBudget{c})
 	c.acct.settle()
@@ -75,9 +79,9 @@ func (c *conn) loginFrame() ([]byte, error) {
 	return frame, err
 }
 
-// loginMemory bounds the frames of all clients that have not logged in. They take nothing from
-// Config.MaxBytes, which is for those that have. Ordinary logins take less than smallFrame, and so
-// do not wait for larger ones either.
+// loginMemory bounds the frames of all clients that have not authenticated. They take nothing from
+// Config.MaxBytes, which is for those that have. Ordinary authentication frames are smaller than
+// smallFrame, and so do not wait for larger ones either.
 type loginMemory struct{ small, large *budget }
 
 func newLoginMemory() loginMemory {

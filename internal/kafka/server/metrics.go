@@ -49,7 +49,7 @@ type cutError struct {
 func (e *cutError) Error() string { return e.reason + ": " + e.err.Error() }
 func (e *cutError) Unwrap() error { return e.err }
 
-// loggedError is the reason for a cut that Config.Refused has logged.
+// loggedError is the reason for a disconnect that Config.Refused has logged.
 type loggedError struct{ error }
 
 func (e loggedError) Unwrap() error { return e.error }
@@ -76,10 +76,11 @@ func newMetrics(s *Server, reg prometheus.Registerer) (*metrics, error) {
 		accepted:    counter("connections_accepted_total", "Client connections accepted."),
 		refused:     vec("connections_refused_total", "Client connections refused, by reason: "+strings.Join(refusals, ", ")+"."),
 		cut:         vec("connections_cut_total", "Client connections ended by the server, by reason: "+strings.Join(cuts, ", ")+"."),
-		badRequests: counter("bad_requests_total", "Connections closed because of an invalid frame or request, for example of a program that is no Kafka client."),
-		requests:    counter("requests_total", "Requests received."),
-		bytesIn:     counter("received_bytes_total", "Bytes of requests received."),
-		bytesOut:    counter("sent_bytes_total", "Bytes of responses sent."),
+		badRequests: counter("bad_requests_total", "Connections closed because of an invalid frame or request, "+
+			"for example from a program that is not a Kafka client."),
+		requests: counter("requests_total", "Requests received."),
+		bytesIn:  counter("received_bytes_total", "Bytes of requests received."),
+		bytesOut: counter("sent_bytes_total", "Bytes of responses sent."),
 	}
 	for _, r := range refusals { // so that every label exists from the first scrape on
 		m.refused.WithLabelValues(r)
@@ -91,8 +92,12 @@ func newMetrics(s *Server, reg prometheus.Registerer) (*metrics, error) {
 		return m, nil
 	}
 	for _, c := range []prometheus.Collector{m.connections, m.addrPeak, m.accepted, m.refused, m.cut, m.badRequests, m.requests, m.bytesIn, m.bytesOut,
-		prometheus.NewGaugeFunc(gauge("request_memory_bytes", "Bytes of requests received and not yet answered."), func() float64 { return float64(s.budget.inUse() + s.reserve.inUse()) }),
-		prometheus.NewGaugeFunc(gauge("response_memory_bytes", "Bytes of responses that clients have not yet read."), func() float64 { return float64(s.responses.Load()) }),
+		prometheus.NewGaugeFunc(gauge("request_memory_bytes", "Bytes of requests received and not yet answered."), func() float64 {
+			return float64(s.budget.inUse() + s.reserve.inUse())
+		}),
+		prometheus.NewGaugeFunc(gauge("response_memory_bytes", "Bytes of responses that clients have not yet read."), func() float64 {
+			return float64(s.responses.Load())
+		}),
 	} {
 		if err := reg.Register(c); err != nil {
 			return nil, fmt.Errorf("register server metrics: %w", err)
@@ -109,7 +114,7 @@ func (c *conn) ended(err error) {
 	case errors.As(err, &cut):
 		c.s.metrics.cut.WithLabelValues(cut.reason).Inc()
 		if cut.reason == cutIdle || cut.reason == cutLogin || errors.As(err, &logged) {
-			return // idle connections are no news, and the others are in the log
+			return // idle timeouts are routine, and the others are already logged
 		}
 	case errors.Is(err, io.EOF), errors.Is(err, net.ErrClosed), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE), c.ctx.Err() != nil:
 		return

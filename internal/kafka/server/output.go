@@ -55,7 +55,7 @@ func (o *output) answer(corr int32, parts []payload.Part) error {
 	all := s.responses.Add(held)
 	defer s.responses.Add(-held)
 	if all > s.cfg.MaxResponseBytes && all > held {
-		return &cutError{cutMemory, fmt.Errorf("clients have yet to read %d bytes of answers, and this answer has %d more", all-held, held)}
+		return &cutError{cutMemory, fmt.Errorf("clients have yet to read %d bytes of responses, and this response has %d more", all-held, held)}
 	}
 	binary.BigEndian.PutUint32(o.head[:], uint32(size))
 	binary.BigEndian.PutUint32(o.head[4:], uint32(corr))

@@ -25,7 +25,7 @@ type rateState struct {
 	suppressed int
 }
 
-// toldError is an error that is in the log.
+// recentError is an error that is in the log.
 type toldError struct {
 	at  time.Time
 	sum uint32 // of its text

@@ -7,10 +7,10 @@ import (
 	"os"
 )
 
-// A client that has no answer other than to ApiVersions takes an orderly end of its connection for
-// a broker that requires SASL or TLS, and gives up its records. After a reset it tries again. So a
-// new socket is set to end with a reset, whatever closes it, even the end of the process. It ends
-// in the orderly way once the client has been served, or if the client is the cause.
+// A client that has only had an ApiVersions response interprets a graceful close (FIN) as a broker that
+// requires SASL or TLS, and fails its records. After a reset (RST) it retries. So a new socket is set
+// to send a reset however it is closed, even by process exit. It closes gracefully once the client has
+// been served, or if the client is the cause.
 
 // resetOnClose sets whether closing nc sends a reset.
 func resetOnClose(nc net.Conn, reset bool) {
@@ -23,7 +23,7 @@ func resetOnClose(nc net.Conn, reset bool) {
 	}
 }
 
-// noteServed is called when the client has logged in, or has an answer other than to ApiVersions.
+// noteServed is called when the client has authenticated, or has an answer other than to ApiVersions.
 func (c *conn) noteServed() {
 	if !c.served.Swap(true) {
 		resetOnClose(c.socket, false)
@@ -42,8 +42,8 @@ func (c *conn) close(why error) {
 	c.nc.Close()
 }
 
-// causedByClient says whether the client has ended the connection, or has made a mistake that
-// another attempt would repeat. A request or a login that takes too long is no such mistake: the
+// causedByClient says whether the client has ended the connection, or has made a mistake that another
+// attempt would repeat. A request or an authentication that takes too long is no such mistake: the
 // network or this node may have stalled. An idle connection ends in the orderly way, as in Kafka.
 func causedByClient(why error) bool {
 	if cut, ok := errors.AsType[*cutError](why); ok {

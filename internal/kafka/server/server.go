@@ -1,22 +1,22 @@
-// Package server serves the sockets of Kafka clients: listeners, frames, limits, and the order of
-// responses.
+// Package server is the network layer for Kafka clients: listeners, framing, limits and response
+// ordering.
 //
 // A connection has at most two goroutines:
 //   - The reader reads one frame after another and begins its request. This first stage enqueues
 //     the work that must stay in order. It waits only if there is no capacity for that.
-//   - The writer finishes the requests in the same order and sends their answers. This second stage
+//   - The writer finishes the requests in the same order and sends their responses. This second stage
 //     may wait.
 //
 // The writer runs only while there are requests to finish. If a request is quick (see Begin) and no
 // earlier one is left to finish, the reader finishes it itself.
 //
-// So a client can send many requests without waiting, and gets the responses in the order of the
-// requests, as Kafka's protocol demands.
+// So a client can pipeline requests, and gets the responses in the order of the requests, as Kafka's
+// protocol demands.
 //
-// The memory of a frame is bounded. Its size is checked first, and the buffer of a large frame
-// grows as its bytes arrive. A frame is in flight until its request has been answered. The bytes of
-// the frames in flight have a limit for each connection and one for the node. At a limit sockets
-// are not read, so that TCP holds the clients back.
+// The memory of a frame is bounded. Its size is checked first, and the buffer of a large frame grows as
+// its bytes arrive. A frame is in flight until its request has been answered. The bytes of the frames
+// in flight have a limit for each connection and one for the node. At a limit sockets are not read, so
+// that TCP applies backpressure.
 package server
 
 import (
@@ -54,9 +54,9 @@ type Finish = func(ctx context.Context) (parts []payload.Part, release func(), e
 // Then it may be called on the reader goroutine, which can't notice a disconnect during the call.
 // ctx outlasts the client's end of the connection, so that records with acks=0 are still written.
 //
-// An error closes the connection. It counts as a bad request, unless it wraps an error with a
-// method that returns true: Overloaded() bool says that the request was valid, and there was no
-// memory for it, and LoggedOut() bool that the client would have to log in again.
+// An error closes the connection. It counts as a bad request, unless it wraps an error with a method
+// that returns true: Overloaded() bool says that the request was valid, and there was no memory for it,
+// and LoggedOut() bool that the client would have to re-authenticate.
 type Begin = func(ctx context.Context, key, version int16, rest []byte) (finish Finish, quick bool, err error)
 
 // Handler answers requests. It is safe for concurrent use. Begin and Finish are aliases of unnamed
@@ -93,7 +93,7 @@ type Config struct {
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer // nil disables the registration of metrics
 
-	// ExplainTLS adds a remedy to the error of a handshake. It may be nil.
+	// ExplainTLS adds a suggested action to the error of a handshake. It may be nil.
 	ExplainTLS func(error) error
 	// Refused logs that a client of a listener has shown no certificate, or one that was refused.
 	// If it is nil, Logger takes that.
@@ -137,8 +137,8 @@ type Config struct {
 	// writeStep is how often a writer checks whether its client reads, if memory is short; default
 	// 1 s.
 	writeStep time.Duration
-	// heldLooks is how many checks of watch in a row must find a client waiting for its quota
-	// before makeRoom may close its connection; default 10.
+	// throttledChecks is how many checks of watch in a row must find a client waiting for its quota before
+	// evictThrottled may close its connection; default 10.
 	heldLooks int
 	// lingerLimit is how long a lingering close reads, and lingerIdle how long the client may send
 	// nothing meanwhile. Defaults 2 s and 500 ms.

@@ -32,7 +32,8 @@ const firstRead = 1 << 10
 
 // errPlaintext says that a client does not speak TLS. The connection ends without an alert, because
 // a Java client reads that as a frame of several hundred megabytes (KAFKA-4090).
-var errPlaintext = errors.New("the client does not speak TLS, and this listener does: set the client's security.protocol to SSL or SASL_SSL, or connect it to another listener")
+var errPlaintext = errors.New("the client does not speak TLS, and this listener does: " +
+	"set the client's security.protocol to SSL or SASL_SSL, or connect it to another listener")
 
 // handshake waits for the client's first bytes, and makes the TLS connection.
 func (c *conn) handshake() error {
@@ -128,7 +129,8 @@ const (
 
 // errTLS says that a client speaks TLS on a listener without it. As the size of a frame, its first
 // bytes are 369,295,616.
-var errTLS = fmt.Errorf("%w: the client speaks TLS, and this listener does not: set the client's security.protocol to PLAINTEXT or SASL_PLAINTEXT, or connect it to another listener", ErrFrame)
+var errTLS = fmt.Errorf("%w: the client speaks TLS, and this listener does not: "+
+	"set the client's security.protocol to PLAINTEXT or SASL_PLAINTEXT, or connect it to another listener", ErrFrame)
 
 // ciphertext is the socket under a tls.Conn, which fails for good after a write that timed out. So
 // the time limits of writes are kept here: a write ends when everything is written, or when the

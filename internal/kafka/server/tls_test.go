@@ -95,7 +95,8 @@ func TestAnswersOverTLS(t *testing.T) {
 	}{
 		{"small", []payload.Part{{Bytes: []byte("a")}, {Bytes: []byte("b")}}, []byte("ab")},
 		{"memory", []payload.Part{{Bytes: []byte("a")}, {Bytes: data}, {Bytes: []byte("b")}}, append(append([]byte("a"), data...), 'b')},
-		{"file", []payload.Part{{Bytes: []byte("a")}, {File: f, Off: 1, Size: int64(len(data) - 1)}, {Bytes: data[:70_000]}}, append(append([]byte("a"), data[1:]...), data[:70_000]...)},
+		{"file", []payload.Part{{Bytes: []byte("a")}, {File: f, Off: 1, Size: int64(len(data) - 1)}, {Bytes: data[:70_000]}},
+			append(append([]byte("a"), data[1:]...), data[:70_000]...)},
 	} {
 		for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 			h := &named{Handler: &fromFiles{echo: newEcho(), parts: c.parts}}
@@ -111,7 +112,8 @@ func TestAnswersOverTLS(t *testing.T) {
 					t.Fatalf("%s, TLS %x, answer %d: %d bytes, want %d", c.name, version, corr, len(got), len(c.want))
 				}
 			}
-			if who := h.last.Load(); who.Certificate != "CN=alice" || who.Protocol != config.SSL || who.Listener != "k" || who.Remote.String() != nc.LocalAddr().String() {
+			if who := h.last.Load(); who.Certificate != "CN=alice" || who.Protocol != config.SSL ||
+				who.Listener != "k" || who.Remote.String() != nc.LocalAddr().String() {
 				t.Errorf("the handler was told %+v", who)
 			}
 		}
@@ -160,7 +162,7 @@ func TestRefusedCertificates(t *testing.T) {
 	}{
 		{"none", ca.ClientConfig("", 0), "didn't provide a certificate"},
 		{"expired", ca.ClientConfig("alice", -time.Minute), "renew it, or set this machine's clock"},
-		{"foreign", stranger, `which "theirs" has issued, is of none of the authorities in ca.crt`},
+		{"foreign", stranger, `which "theirs" has issued, is not signed by any CA in ca.crt`},
 		{"untrusting", foreign.ClientConfig("", 0), "does it trust the issuer of node.crt"},
 		{"without a name", ca.ClientConfig("refused", time.Hour), "no rule matches the certificate's subject: CN=refused"},
 	} {

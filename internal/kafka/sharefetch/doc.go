@@ -1,6 +1,6 @@
-// Package sharefetch gives records to the members of share groups (KIP-932), and takes their acks.
-// An Engine owns a node's share sessions and writes its dead letters. The locks on records belong to
-// the partitions, and the members to the groups' coordinators.
+// Package sharefetch delivers records to the members of share groups (KIP-932), and handles their
+// acknowledgements. An Engine owns a node's share sessions and writes its dead-letter records. The
+// locks on records belong to the partitions, and the members to the groups' coordinators.
 //
 // A ShareFetch or a ShareAcknowledge travels through it in these steps:
 //
@@ -9,12 +9,12 @@
 //     the partitions that are led here (request.go).
 //  2. The second stage sends the acks for other nodes, and waits until all are committed.
 //  3. A ShareFetch then locks records on the first node that has any, or waits for some (take.go).
-//  4. The answer holds the memory of its records until it has been sent.
+//  4. The response holds the memory of its records until it has been sent.
 //
 // When a connection ends, its sessions end, and their records are released, unless the group is
 // ordered (jobs.go).
 //
 // Two kinds of work belong to no member's request. A coordinator changes a group's state in its
-// partitions through their leaders (leaders.go). Records that have died are written to another topic
-// (letters.go), if the route there is allowed (route.go).
+// partitions through their leaders (leaders.go). Records that were rejected or reached the delivery
+// limit are written to a dead-letter topic (dead_letters.go), if configs and ACLs allow it (route.go).
 package sharefetch

@@ -32,8 +32,8 @@ type Config struct {
 	// OffsetsPartition returns the partition of __consumer_offsets that has a group, nil if there is
 	// no such topic.
 	OffsetsPartition func(img *metadata.Image, group string) *metadata.Partition
-	// Produce sends a batch of dead letters to the leader of a Raft group. Unless it returns an error,
-	// it calls done once.
+	// Produce sends a batch of dead-letter records to the leader of a Raft group. Unless it returns an
+	// error, it calls done once.
 	Produce func(raftGroup uint64, records []byte, done func(proxy.Outcome)) error
 }
 

@@ -18,7 +18,8 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
 
-// This file has what only groups with an order, a delivery delay or kept jobs need.
+// This file has the code that only share groups with key ordering, delayed delivery or retention of
+// unfinished jobs need.
 
 func rulesOf(group config.Values) share.Rules {
 	rules := share.Rules{Ordered: group.String(config.ShareOrder) == "key"}
@@ -38,7 +39,8 @@ func Needs(set map[string]string, topic string) partition.ShareNeeds {
 	return partition.ShareNeeds{Keep: kept[topic], Rules: rulesOf(config.Layers{}.Group(set))}
 }
 
-// describeJobs returns nil if there is nothing to say.
+// describeJobs returns the status of a group's jobs in a partition, or nil if there is nothing to
+// report.
 func describeJobs(s *partition.Shares, call *proxy.ShareCall) *adminapi.Jobs {
 	waiting := s.Waiting(call.Group)
 	jobs := adminapi.Jobs{Scheduled: waiting.Time, Blocked: waiting.Key, Risk: string(s.Risk(call.Group))}
@@ -51,8 +53,8 @@ func describeJobs(s *partition.Shares, call *proxy.ShareCall) *adminapi.Jobs {
 	return &jobs
 }
 
-// followLeaders sends an ordered group's acks again that have met a change of leaders in one-address
-// mode. Their client would drop them, and do the jobs again.
+// followLeaders retries an ordered group's acks that failed because of a leader change in proxy mode.
+// The client would drop them, and process the records again.
 func (op *shareRequest) followLeaders(ctx context.Context) {
 	if !op.config.Ordered || !op.rc.Mode.OneAddress && !op.passesOn || op.rc.FromPeer {
 		return
@@ -106,9 +108,10 @@ func (op *shareRequest) salvageAcks(ctx context.Context, refusal error) {
 	again.finishAcks(ctx)
 }
 
-// doubtSession ends the session of an ordered group's member who may have locks that it will never
-// answer. Behind one address it would keep the session, and their keys would wait for the locks to
-// expire. In its next session it gets these jobs again (share.Queue.Relock).
+// endUncertainSession ends the session of an ordered group's member that may hold locks which it will
+// never acknowledge. In proxy mode the session would otherwise survive, and the records' keys would be
+// blocked until the locks expire. The member gets these records again in its next session
+// (share.Queue.Relock).
 func (op *shareRequest) doubtSession() {
 	if op.session == nil || !op.config.Ordered || !op.rc.Mode.OneAddress {
 		return

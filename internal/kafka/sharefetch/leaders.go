@@ -170,7 +170,7 @@ func (e *Engine) commit(ctx context.Context, p *partition.Partition, op share.Op
 	return o.wait(ctx, e.env)
 }
 
-// verdict is the future outcome of a request to a partition.
+// pendingResult is the future outcome of a request to a partition.
 type verdict struct{ request.Future[error] }
 
 func (o *verdict) done(err error) { o.Set(err, nil) }

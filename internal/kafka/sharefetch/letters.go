@@ -22,30 +22,30 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// deadLetters writes the dead letters (KIP-1191) of the partitions that this node leads. A record
-// stays dead in its partition until its letter is committed. So no letter is lost, and one may be
-// written twice. That holds for groups without letters too, because a leader may not know yet that
-// they were turned on.
+// deadLetters writes the dead-letter records (KIP-1191) of the partitions that this node leads. A
+// record is dead once it is rejected or reaches the delivery limit, and keeps that state until its
+// dead-letter record is committed. So dead-letter records are written at least once. Groups without a
+// dead-letter queue (DLQ) use that state too, because a leader may not know yet that one was enabled.
 type deadLetters struct {
 	*Engine
 	written, dropped atomic.Int64
 
 	jobsMu  sync.Mutex
 	ready   []letterJob
-	listed  map[letterJob]bool             // ready, running or pausing; true if records have died since it began
+	listed  map[letterJob]bool             // ready, running or backing off; true if new dead records appeared meanwhile
 	refused map[letterJob]wrongLetterTopic // at the last attempt
 	logged  loggedFailures
 	writers int
 }
 
-// wrongLetterTopic is an error that only a change of configs or ACLs ends.
+// dlqConfigError is an error that persists until configs or ACLs change.
 type wrongLetterTopic struct{ error }
 
-// maxLetterReasons bounds the reasons that RefusedLetters returns for a partition.
+// maxDeadLetterReasons bounds the reasons that RefusedDeadLetters returns for a partition.
 const maxLetterReasons = 10
 
-// RefusedLetters returns for each Raft group the reasons, in order, for which its dead letters wait
-// for a change of configs or ACLs.
+// RefusedDeadLetters returns for each Raft group the reasons, in order, for which its dead-letter
+// records wait for a change of configs or ACLs.
 func (e *Engine) RefusedLetters() map[uint64][]string {
 	l := &e.letters
 	l.jobsMu.Lock()
@@ -61,7 +61,7 @@ func (e *Engine) RefusedLetters() map[uint64][]string {
 	return all
 }
 
-// letterJob stands for the dead records of a group in a partition.
+// deadLetterJob stands for the dead records of a group in a partition.
 type letterJob struct {
 	from  *partition.Partition
 	group string
@@ -75,10 +75,10 @@ const (
 	downloadPause    = 10 * time.Millisecond
 )
 
-// LettersWritten returns how many dead letters this node has written.
+// DeadLettersWritten returns how many dead-letter records this node has written.
 func (e *Engine) LettersWritten() int64 { return e.letters.written.Load() }
 
-// Dropped returns how many records have died here in groups without dead letters.
+// Dropped returns how many dead records this node has dropped because their group has no DLQ.
 func (e *Engine) Dropped() int64 { return e.letters.dropped.Load() }
 
 // DeadRecords implements partition.ManagerConfig.DeadRecords.
@@ -141,7 +141,7 @@ func (l *deadLetters) work() {
 	l.jobsMu.Unlock()
 }
 
-// step writes one batch of letters, and marks their records as done.
+// step writes one batch of dead-letter records, and marks the originals as done.
 func (l *deadLetters) step(job letterJob) (more bool, err error) {
 	var op share.Op
 	job.from.Shares().Read(func(st *share.State, _ uint64) { op = st.Dead(job.group, lettersAtOnce) })
@@ -150,7 +150,7 @@ func (l *deadLetters) step(job letterJob) (more bool, err error) {
 	}
 	ctx, cancel := clock.WithTimeout(l.tasks.Context(), l.env.Clock, l.env.RequestTimeout)
 	defer cancel()
-	img, err := l.env.Controller.Read(ctx) // An old image could say that the group wants no letters, or have old ACLs.
+	img, err := l.env.Controller.Read(ctx) // An old image could say that the group has no DLQ, or have old ACLs.
 	if err != nil {
 		return false, err
 	}
@@ -184,7 +184,7 @@ func (l *deadLetters) step(job letterJob) (more bool, err error) {
 	return true, err
 }
 
-// topic returns the topic at the end of a route, if letters may go there. It may create the topic.
+// topic returns the route's dead-letter topic, if writing to it is allowed. It may create the topic.
 func (l *deadLetters) topic(ctx context.Context, img *metadata.Image, route letterRoute) (*metadata.Topic, error) {
 	if err := route.refusal(img, l.cfg.ConfigLayers(img), l.env.Guard.Policy(), l.env.Guard.May); err != nil {
 		return nil, wrongLetterTopic{err}
@@ -223,19 +223,20 @@ func (l *deadLetters) send(ctx context.Context, raftGroup uint64, letters *recor
 	return v.wait(ctx, l.env)
 }
 
-// letterBatch is a batch of dead letters that is being built.
+// deadLetterBatch is a batch of dead-letter records that is being built.
 type letterBatch struct {
 	letterJob
 	*record.Builder
 	now         int64 // ms since 1970
 	size, limit int   // in bytes
-	// left has a mark for each record without a letter yet, and added one for each with a letter.
+	// left has a mark for each record without a dead-letter record yet, and added one for each with a
+	// dead-letter record.
 	left, added []share.Mark
 	full        bool
 	mayPack     bool // the topic stores batches as they are compressed
 }
 
-// fill adds letters for the first of the dead records, and returns these.
+// fill adds dead-letter records for the first of the dead records, and returns these.
 func (b *letterBatch) fill(dead []share.Mark, copies bool) ([]share.Mark, error) {
 	for _, m := range dead {
 		for at := m.First; at < m.End; at++ {
@@ -261,13 +262,13 @@ func (b *letterBatch) fill(dead []share.Mark, copies bool) ([]share.Mark, error)
 	return b.added, nil
 }
 
-// wants says whether the next letter is for a record at or below an offset.
+// wants says whether the next dead-letter record is for a record at or below an offset.
 func (b *letterBatch) wants(offset int64) bool {
 	return !b.full && len(b.left) > 0 && b.left[0].First <= offset
 }
 
-// copyFrom adds the letters of the dead records in a batch. Records that can't be decoded are
-// treated as gone: that may be why they were rejected.
+// copyFrom adds the dead-letter records of the dead records in a batch. Records that can't be decoded
+// are treated as gone: that may be why they were rejected.
 func (b *letterBatch) copyFrom(batch []byte) {
 	h, err := record.ParseHeader(batch)
 	if err != nil {
@@ -285,7 +286,7 @@ func (b *letterBatch) copyFrom(batch []byte) {
 	})
 }
 
-// add adds the next letter with a copy of r, or finds the batch full.
+// add adds the next dead-letter record with a copy of r, or finds the batch full.
 func (b *letterBatch) add(r record.Record) {
 	m, why := b.left[0], "Offset rejected by client."
 	if m.Status == share.Exhausted {
@@ -311,7 +312,8 @@ func (b *letterBatch) add(r record.Record) {
 	}
 }
 
-// fitsPacked reports whether the topic takes a letter alone with gzip, which every client reads.
+// fitsPacked reports whether the topic takes a dead-letter record alone with gzip, which every client
+// reads.
 func (b *letterBatch) fitsPacked(r *record.Record) bool {
 	if !b.mayPack || letterBytes(r) > 16*letterBatchBytes {
 		return false
@@ -322,7 +324,7 @@ func (b *letterBatch) fitsPacked(r *record.Record) bool {
 	return err == nil && len(packed) <= b.limit
 }
 
-// letterBytes returns an upper bound for the encoded size of a record.
+// deadLetterBytes returns an upper bound for the encoded size of a record.
 func letterBytes(r *record.Record) int {
 	n := 32 + len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {

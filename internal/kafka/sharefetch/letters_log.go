@@ -12,7 +12,7 @@ const (
 	maxLoggedFailures = 20
 )
 
-// letterFailure is a reason for which the letters of a group are not written.
+// deadLetterFailure is a reason for which the dead-letter records of a group are not written.
 type letterFailure struct{ group, reason string }
 
 // loggedFailures has the failures that were logged in the present interval.
@@ -21,7 +21,8 @@ type loggedFailures struct {
 	all   map[letterFailure]bool
 }
 
-// add notes a failure. It reports whether that was noted before, or else whether there was room for it.
+// add notes a failure. It reports whether that was noted before, or else whether there was capacity for
+// it.
 func (l *loggedFailures) add(f letterFailure, now time.Time) (known, added bool) {
 	if l.all == nil || now.Sub(l.began) >= failureInterval {
 		*l = loggedFailures{now, map[letterFailure]bool{}}

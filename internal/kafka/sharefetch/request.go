@@ -29,8 +29,8 @@ const NoSession = adminapi.NoShareSession
 
 // shareRequest is a ShareFetch or a ShareAcknowledge in progress.
 //
-// In one-address mode the session stays on the client's node. That node sends the leaders requests
-// of the same two APIs, which they carry out without a session.
+// In proxy mode the session stays on the client's node. That node sends the leaders requests of the
+// same two APIs, which they carry out without a session.
 type shareRequest struct {
 	e        *Engine
 	rc       *request.Context
@@ -39,7 +39,7 @@ type shareRequest struct {
 	config   *shareConfig
 	epoch    int32
 	renews   bool
-	passesOn bool                    // it goes to the leaders as in one-address mode, whatever its listener
+	passesOn bool                    // it goes to the leaders as in proxy mode, whatever its listener
 	fetch    *kmsg.ShareFetchRequest // nil for a ShareAcknowledge
 
 	session   *shareSession   // nil if the request ends it, has NoSession, or comes from another node

@@ -12,15 +12,15 @@ import (
 	"github.com/chronik-go/chronik/internal/schema/guard"
 )
 
-// A dead letter copies from one topic to another, so the user who directs a group's letters
-// (metadata.Director) needs Read on the topic of the jobs and Write on that of the letters. The broker
-// checks this when the user changes the group's configs. It is checked again here for each batch of
-// letters, because ACLs change and groups subscribe to further topics.
+// A dead-letter queue (DLQ) copies records from one topic to another, so the user who configures it
+// (metadata.Director) needs Read on the source topic and Write on the dead-letter topic. The broker
+// checks this when the user changes the group's configs. It is checked again here for each batch,
+// because ACLs change and groups subscribe to further topics.
 
-// letterRoute is the way of a group's dead letters from the topic of its jobs to their own.
+// deadLetterRoute names a group, one of its source topics (jobs) and its dead-letter topic.
 type letterRoute struct {
 	group, jobs, letters string
-	copies               bool // the letters have the jobs' content
+	copies               bool // dead-letter records include the original's content
 }
 
 func (e *Engine) routeOfLetters(img *metadata.Image, group, jobs string) letterRoute {
@@ -31,8 +31,8 @@ func (e *Engine) routeOfLetters(img *metadata.Image, group, jobs string) letterR
 // decider is access.Guard.May, which logs its refusals, or access.Guard.Sees.
 type decider func(s access.Subject, op auth.Operation, kind auth.ResourceType, name string) bool
 
-// refusal says why letters can't take the route. It returns nil if they can, also if their topic
-// must be created first. policy is nil while ACLs are off.
+// refusal says why dead-letter records can't take the route. It returns nil if they can, also if their
+// topic must be created first. policy is nil while ACLs are off.
 func (r letterRoute) refusal(img *metadata.Image, layers config.Layers, policy *auth.Policy, may decider) error {
 	if prefix := layers.BrokerValue(config.DeadLetterPrefix); !strings.HasPrefix(r.letters, prefix) {
 		return fmt.Errorf("the group's %s must begin with %q", config.DeadLetterTopic, prefix)
@@ -52,8 +52,8 @@ func (r letterRoute) refusal(img *metadata.Image, layers config.Layers, policy *
 	if t == nil || t.OfRegistry() || t.Mirror.ReadOnly() || !layers.Topic(t.Configs).Bool(config.DeadLetterEnable) {
 		return fmt.Errorf("topic %q must exist, with %s=true", request.ShortName(r.letters), config.DeadLetterEnable)
 	}
-	if r.copies && guard.Applies(t) { // Without a copy, a letter's key and value are null.
-		return fmt.Errorf("topic %q demands a schema, which a dead job may lack: turn its validation off, or the group's %s",
+	if r.copies && guard.Applies(t) { // Without a copy, a dead-letter record's key and value are null.
+		return fmt.Errorf("topic %q requires a schema, which a dead-letter record may lack: turn its validation off, or the group's %s",
 			t.Name, config.DeadLetterCopy)
 	}
 	return nil
@@ -63,7 +63,7 @@ func (r letterRoute) refusal(img *metadata.Image, layers config.Layers, policy *
 func (r letterRoute) missingPermission(d metadata.Director, policy *auth.Policy, may decider) error {
 	group := request.ShortName(r.group)
 	as := access.Subject{Who: access.NewCaller(d.Principal, d.Host), Policy: policy}
-	const lacks = "%s has directed the letters of group %q, and lacks the permission %s on topic %q"
+	const lacks = "%s configured the dead-letter queue of group %q, and lacks the permission %s on topic %q"
 	if !may(as, auth.Write, auth.Topic, r.letters) {
 		return fmt.Errorf(lacks, d.Principal, group, auth.Write, request.ShortName(r.letters))
 	}
@@ -75,14 +75,15 @@ func (r letterRoute) missingPermission(d metadata.Director, policy *auth.Policy,
 	}
 	copier := access.Subject{Who: access.NewCaller(d.Copier.Principal, d.Copier.Host), Policy: policy}
 	if !may(copier, auth.Read, auth.Topic, r.jobs) {
-		return fmt.Errorf("%s has turned on the copies in the letters of group %q, and lacks the permission %s on topic %q",
+		return fmt.Errorf("%s enabled record copying for the dead-letter queue of group %q, and lacks the permission %s on topic %q",
 			d.Copier.Principal, group, auth.Read, r.jobs)
 	}
 	return nil
 }
 
-// missingACL says why the route would let everyone pass the ACLs of one of its topics, or returns nil.
-// That takes allow.everyone.if.no.acl.found, under which the director's own rights prove too little.
+// missingACL says why the route would let everyone bypass the ACLs of one of its topics, or returns
+// nil. That can only happen with allow.everyone.if.no.acl.found, where checking the user who configured
+// the DLQ is not enough.
 func (r letterRoute) missingACL(policy *auth.Policy) error {
 	if !access.Enforced(policy) {
 		return nil
@@ -93,7 +94,7 @@ func (r letterRoute) missingACL(policy *auth.Policy) error {
 	case openLetters && r.copies && !openJobs:
 		return fmt.Errorf("topic %q needs an ACL, or everyone could read the jobs there", request.ShortName(r.letters))
 	case !openLetters && policy.Open(auth.Group, r.group):
-		return fmt.Errorf("group %q needs an ACL, or everyone could join it and write letters to topic %q",
+		return fmt.Errorf("group %q needs an ACL, or everyone could join it and write dead-letter records to topic %q",
 			request.ShortName(r.group), request.ShortName(r.letters))
 	case !openLetters && openJobs:
 		return fmt.Errorf("topic %q needs an ACL, or everyone's records there could reach topic %q",
@@ -102,10 +103,10 @@ func (r letterRoute) missingACL(policy *auth.Policy) error {
 	return nil
 }
 
-// maxRefusedRoutes bounds the entries of adminapi.LettersStatus.Refused.
+// maxRefusedRoutes bounds the entries of adminapi.DeadLetterStatus.Refused.
 const maxRefusedRoutes = 10_000
 
-// RefusedRoutes returns adminapi.LettersStatus.Refused for the groups and topics that the client
+// RefusedRoutes returns adminapi.DeadLetterStatus.Refused for the groups and topics that the client
 // may describe.
 func (e *Engine) RefusedRoutes(client access.Subject, img *metadata.Image, jobs map[string][]string) map[string]map[string]string {
 	refused, count := map[string]map[string]string{}, 0

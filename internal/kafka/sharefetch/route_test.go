@@ -59,10 +59,10 @@ func TestLettersNeedThePermissionsOfDirectorAndCopier(t *testing.T) {
 		want   string // the beginning of the error, or "" for none
 	}{
 		{"User:eve", auth.Read, true, ""},
-		{"User:ann", auth.Write, false, "User:ann has directed the letters"},
-		{"User:ann", auth.Read, false, "User:ann has directed the letters"},
-		{"User:ann", auth.Read, true, "User:ann has directed the letters"},
-		{"User:bob", auth.Read, true, "User:bob has turned on the copies"},
+		{"User:ann", auth.Write, false, "User:ann configured the dead-letter queue"},
+		{"User:ann", auth.Read, false, "User:ann configured the dead-letter queue"},
+		{"User:ann", auth.Read, true, "User:ann configured the dead-letter queue"},
+		{"User:bob", auth.Read, true, "User:bob enabled record copying"},
 		{"User:bob", auth.Read, false, ""},
 		{"User:bob", auth.Write, true, ""},
 	} {

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// A client needs one session on a connection. These bounds keep it from using up those of all.
+	// A client needs only one session per connection. These limits keep one connection from exhausting the
+	// node's.
 	maxConnSessions   = 64
 	maxConnPartitions = 50_000
 )
@@ -99,7 +100,7 @@ func (c *shareSessions) enter(op *shareRequest, forget []kmsg.ShareFetchRequestF
 	for _, x := range c.byConn[se.conn] {
 		room -= len(x.parts)
 	}
-	if room < 0 { // It has come from another connection.
+	if room < 0 { // The session has moved here from another connection.
 		c.end(se)
 		return kerr.ShareSessionLimitReached
 	}
@@ -147,7 +148,8 @@ func (c *shareSessions) addWanted(op *shareRequest) []*sharePart {
 	return op.parts[named:]
 }
 
-// open opens a session, or begins one anew and keeps its locks. It returns nil at a bound.
+// open opens a session, or resets an existing one and keeps its locks. It returns nil if a limit is
+// reached.
 func (c *shareSessions) open(key sessionKey, op *shareRequest) *shareSession {
 	se, on := c.all[key], op.rc.Session
 	switch {
@@ -207,7 +209,7 @@ func (e *Engine) release(mode request.ListenerConfig, se *shareSession) {
 	}
 	op := newShareRequest(e, &request.Context{Mode: mode}, &se.group, &se.member, -1)
 	if op.config.Ordered && !se.closed {
-		return // Its member may still be at work.
+		return // The member may still be processing the records.
 	}
 	for _, p := range se.parts {
 		op.part(p)

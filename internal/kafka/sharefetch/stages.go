@@ -63,7 +63,10 @@ func (e *Engine) StartAcknowledge(rc *request.Context, req *kmsg.ShareAcknowledg
 		}
 		op.salvageAcks(ctx, err)
 		all := op.answer(err)
-		resp := &kmsg.ShareAcknowledgeResponse{ErrorCode: all.ErrorCode, ErrorMessage: all.ErrorMessage, AcquisitionLockTimeoutMillis: all.AcquisitionLockTimeoutMillis}
+		resp := &kmsg.ShareAcknowledgeResponse{
+			ErrorCode: all.ErrorCode, ErrorMessage: all.ErrorMessage,
+			AcquisitionLockTimeoutMillis: all.AcquisitionLockTimeoutMillis,
+		}
 		for _, t := range all.Topics {
 			out := kmsg.ShareAcknowledgeResponseTopic{TopicID: t.TopicID}
 			for _, p := range t.Partitions {

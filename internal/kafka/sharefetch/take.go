@@ -32,7 +32,7 @@ type shareTake struct {
 	waited   bool  // another node has ended its wait, perhaps to get the member's acks
 }
 
-// maxShareBytes bounds the records of an answer. Their locks run while they are on the way.
+// maxShareBytes bounds the records of an answer. Their lock timeouts keep running during the transfer.
 const maxShareBytes = 8 << 20
 
 func (op *shareRequest) maxWait() time.Duration {
@@ -64,7 +64,7 @@ func (t *shareTake) run(ctx context.Context) {
 			}
 			continue
 		}
-		if t.failed() { // The client hears of an error at once, but does not ask again and again.
+		if t.failed() { // The first error is returned at once. Repeats are delayed to avoid a busy loop.
 			if t.session == nil || !t.session.failing.Load() {
 				break
 			}
@@ -88,11 +88,11 @@ func (t *shareTake) run(ctx context.Context) {
 	}
 }
 
-// gatherPause is how often a fetch looks whether its MinBytes have come together.
+// gatherPause is how often a fetch checks whether MinBytes are available.
 const gatherPause = 50 * time.Millisecond
 
-// gather pauses a fetch that has found too few bytes. It holds neither locks nor a turn meanwhile,
-// so other members can take the records. It returns false if the request must end.
+// gather pauses a fetch that has found too few bytes. It holds no locks and no position in the wait
+// queue meanwhile, so other members can take the records. It returns false if the request must end.
 func (t *shareTake) gather(ctx context.Context, until time.Time) bool {
 	clk := t.e.env.Clock
 	left := max(until.Sub(clk.Now()), 0)

@@ -1,5 +1,5 @@
-// Package wire checks the bytes of Kafka requests and answers before they are decoded, so that a
-// hostile length costs no memory.
+// Package wire validates the structure of Kafka requests and responses before they are decoded, so that
+// a forged length can't cause a large allocation.
 package wire
 
 import (

@@ -11,7 +11,7 @@ import (
 // batch has some records of a request for one partition.
 type batch struct {
 	index   int32 // of the partition
-	members []int // the records' places in the request
+	members []int // the records' indexes in the request
 	size    int   // in bytes
 	data    []byte
 }
@@ -70,7 +70,7 @@ func split(records []*notation.Message, limit int) (rounds [][]*batch) {
 	return rounds
 }
 
-// encodedSize returns the bytes that a record takes at a place in the batch that begins with first.
+// encodedSize returns the bytes that a record takes at an index in the batch that begins with first.
 func encodedSize(r, first *notation.Message, place int) int {
 	varint := func(n int64) int {
 		var scratch [binary.MaxVarintLen64]byte

@@ -22,7 +22,7 @@ const (
 	firstBuffer = 4 << 20
 )
 
-var errLargeBody = Refuse(http.StatusRequestEntityTooLarge, "a body has at most %d MiB, also after gzip: send several requests", maxBody>>20)
+var errLargeBody = Refuse(http.StatusRequestEntityTooLarge, "the body exceeds %d MiB, before or after decompression: send several requests", maxBody>>20)
 
 // body reads the whole body. The result is never nil.
 func (x *exchange) body() ([]byte, error) {
@@ -80,7 +80,7 @@ func bodyError(err error) error {
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {
 		return errLargeBody
 	}
-	return malformed("the body is incomplete or damaged: %v", err)
+	return malformed("the body is incomplete or corrupt: %v", err)
 }
 
 // discardBody reads the rest of a refused body, until the connection's deadline at most. Many clients read
@@ -91,7 +91,7 @@ func (x *exchange) discardBody() {
 	}
 }
 
-// withoutBOM removes the mark with which Windows' programs begin a text.
+// withoutBOM removes the byte order mark that Windows programs prepend.
 func withoutBOM(text []byte) []byte { return bytes.TrimPrefix(text, []byte("\ufeff")) }
 
 // jsonDecoder returns a decoder that refuses unknown fields, because a misspelt "value" must not become a
@@ -105,7 +105,7 @@ func jsonDecoder(body []byte) *json.Decoder {
 // expectEnd returns an error if the decoder's input goes on.
 func expectEnd(in *json.Decoder) error {
 	if _, err := in.Token(); err != io.EOF {
-		return malformed("the body goes on after its JSON, at byte %d", in.InputOffset())
+		return malformed("unexpected data after the JSON body, at byte %d", in.InputOffset())
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func (s *short[T]) UnmarshalJSON(text []byte) error {
 		var counted []struct{}
 		_ = json.Unmarshal(text, &counted) // Elements of other types count too.
 		if len(counted) > maxItems {
-			return fmt.Errorf("a list has %d elements, and may have %d", len(counted), maxItems)
+			return fmt.Errorf("a list has %d elements, but the limit is %d", len(counted), maxItems)
 		}
 	}
 	return jsonDecoder(text).Decode((*[]T)(s))

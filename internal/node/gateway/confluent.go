@@ -19,7 +19,8 @@ import (
 
 // This file has the writes of Confluent's REST API v2, with Strimzi's headers, timestamps and text format.
 
-// serveProduce also waits for the records with Strimzi's async=true, because status 200 promises them.
+// serveProduce also waits for the records with Strimzi's async=true, because status 200 guarantees that they
+// were written.
 func serveProduce(x *exchange) error {
 	decode, err := formatOf(x.r.Header.Get("Content-Type"))
 	if err != nil {

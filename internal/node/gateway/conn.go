@@ -17,9 +17,8 @@ import (
 // clientID is the name of all HTTP clients in quotas and logs.
 const clientID = "http"
 
-// Conn is the connection to the broker that serves one HTTP connection. It makes the client wait for its
-// quotas, and holds nothing that a client could miss on another connection. Its zero value is ready for
-// use, by one request at a time.
+// Conn is the broker connection behind one HTTP connection. It enforces the client's quotas, and holds no state
+// that the client needs after reconnecting. Its zero value is ready for use, by one request at a time.
 type Conn struct {
 	who    auth.Connection
 	begin  server.Begin
@@ -37,8 +36,8 @@ func (c *Conn) Close() {
 	*c = Conn{}
 }
 
-// open connects to the broker, unless the last request's connection serves this client too. A sick node's
-// broker would send an old connection away.
+// open connects to the broker, or reuses the previous connection if the client is the same. A degraded node
+// always reconnects, because its broker closes long-lived connections.
 func (c *Conn) open(cfg *Config, who Client) {
 	same := c.who.User == who.User && c.who.Certificate == who.Certificate
 	if c.closed != nil && same && !c.broken && !cfg.Cluster.Health().Shunned() {
@@ -63,12 +62,12 @@ func (x *exchange) awaitQuota(limit time.Duration) error {
 	case x.ctx.Err() != nil, x.g.running.Err() != nil:
 		return errStopping // or the client has left, and reads no answer
 	case ctx.Err() != nil:
-		return Refuse(http.StatusTooManyRequests, "you have used up a quota: try again later")
+		return Refuse(http.StatusTooManyRequests, "quota exceeded: try again later")
 	}
 	return nil
 }
 
-// ask has the broker answer a request of a flexible version. Its errors are refusals.
+// ask sends a flexible-version Kafka request to the broker. Every error is a *refusal.
 func ask[R kmsg.Response](ctx context.Context, x *exchange, req kmsg.Request) (answer R, err error) {
 	// The frame is never reused, because partitions keep the batches in it.
 	frame := make([]byte, 0, frameBytes(req))

@@ -27,10 +27,10 @@ type exchange struct {
 	route     *route
 	query     url.Values
 	memory    portion
-	streaming bool // the head of a stream has been sent
+	streaming bool // the stream's response headers have been sent
 }
 
-var errStopping = Refuse(http.StatusServiceUnavailable, "this node stops or is sick: try again, at another one")
+var errStopping = Refuse(http.StatusServiceUnavailable, "this node is shutting down or degraded: retry on another node")
 
 // serve answers the request, unless it returns an error.
 func (x *exchange) serve() error {
@@ -55,11 +55,12 @@ func (x *exchange) serve() error {
 	return x.route.serve(x)
 }
 
-// waiting runs a stream or a long poll, during which x.ctx also ends when the node stops or gets sick.
+// waiting runs a stream or a long poll, during which x.ctx also ends when the node stops or becomes degraded.
 func (x *exchange) waiting(run func() error) error {
 	defer x.g.waiting.Add(-1)
 	if x.g.waiting.Add(1) > maxWaiting {
-		return Refuse(http.StatusServiceUnavailable, "%d requests wait at this node already: try again, or at another one", maxWaiting)
+		return Refuse(http.StatusServiceUnavailable,
+			"%d requests are already waiting on this node: retry later, or on another node", maxWaiting)
 	}
 	ctx, cancel := context.WithCancel(x.ctx)
 	defer cancel()
@@ -68,7 +69,7 @@ func (x *exchange) waiting(run func() error) error {
 	return run()
 }
 
-// polling runs a request that has the parameter wait. run gets the end of that time.
+// polling runs a request that accepts the wait parameter, and passes the resulting deadline to run.
 func (x *exchange) polling(run func(until time.Time) error) error {
 	wait, err := parseWait(x.query.Get("wait"))
 	if err != nil {
@@ -83,8 +84,8 @@ func (x *exchange) polling(run func(until time.Time) error) error {
 // pause waits between two attempts. It returns false if the request has ended.
 func (x *exchange) pause(d time.Duration) bool { return clock.Sleep(x.ctx, clock.System{}, d) == nil }
 
-// retrying repeats an attempt while it fails with status 503, as during an election. Its patience begins
-// with the first failure, which may come late in a long poll.
+// retrying repeats an attempt while it fails with status 503, as during an election. The timeout begins with
+// the first failure, which may come late in a long poll.
 func (x *exchange) retrying(attempt func() error) error {
 	err := attempt()
 	late := time.Now().Add(patience)

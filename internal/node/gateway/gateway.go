@@ -22,7 +22,7 @@ const (
 	maxWait = 30 * time.Second
 	// maxWaiting bounds the streams and long polls of a node.
 	maxWaiting = 1024
-	// patience is how long a request waits for a leader, a coordinator or memory.
+	// retryTimeout is how long a request waits for a leader, a coordinator or memory.
 	patience = 5 * time.Second
 	// The pause between its attempts doubles from leastPause to mostPause.
 	leastPause, mostPause = 50 * time.Millisecond, 500 * time.Millisecond
@@ -48,7 +48,7 @@ type Cluster interface {
 	Await(ctx context.Context, holds func() bool) error
 }
 
-// Topics tells in advance which batches a topic refuses. Its partitions check them again.
+// Topics validates batches before they are produced. The partitions validate them again.
 type Topics interface {
 	// MaxBatchBytes returns the topic's max.message.bytes.
 	MaxBatchBytes(*metadata.Topic) int
@@ -59,7 +59,7 @@ type Topics interface {
 // Client is the sender of a request.
 type Client struct {
 	auth.Connection
-	// Entered logs the client's login. It is called once for a connection, and may be nil.
+	// Entered logs the client's authentication. It is called once for a connection, and may be nil.
 	Entered func()
 }
 
@@ -72,7 +72,7 @@ type Gateway struct {
 
 	running context.Context // ends with Drain
 	drain   context.CancelFunc
-	stay    atomic.Pointer[context.Context] // ends with Drain, and when this node gets sick or is cut off
+	stay    atomic.Pointer[context.Context] // ends with Drain, and when this node becomes degraded or network-partitioned
 	watcher sync.WaitGroup
 	serving sync.RWMutex // Each request holds it for reading.
 }
@@ -82,14 +82,14 @@ func New(cfg Config) *Gateway {
 	g := &Gateway{cfg: cfg, room: newRoom()}
 	g.running, g.drain = context.WithCancel(context.Background())
 	g.requests = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "chronik_http_requests_total", Help: "Requests that the HTTP gateway has answered, by operation and status.",
+		Name: "chronik_http_requests_total", Help: "HTTP gateway requests, by operation and status.",
 	}, []string{"operation", "status"})
 	gauge := func(name, help string, value func() int64) prometheus.Collector {
 		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) })
 	}
 	cfg.Registerer.MustRegister(g.requests,
 		gauge("chronik_http_waiting_requests", "Streams and long polls of the HTTP gateway.", g.waiting.Load),
-		gauge("chronik_http_memory_bytes", "Bytes that bodies and answers hold in the HTTP gateway.", g.room.all.InUse))
+		gauge("chronik_http_memory_bytes", "Memory used by request and response bodies in the HTTP gateway.", g.room.all.InUse))
 	sendAway := g.renewStay()
 	g.watcher.Go(func() { g.watchHealth(sendAway) })
 	return g
@@ -101,8 +101,8 @@ func (g *Gateway) renewStay() context.CancelFunc {
 	return end
 }
 
-// watchHealth ends the waiting requests each time that this node gets sick or is cut off, because records
-// may no longer reach it. Clients that come back are served.
+// watchHealth ends the waiting requests each time that this node becomes degraded or network-partitioned,
+// because records may no longer reach it. Clients that reconnect are served.
 func (g *Gateway) watchHealth(sendAway context.CancelFunc) {
 	becomes := func(shunned bool) bool {
 		return g.cfg.Cluster.Await(g.running, func() bool { return g.cfg.Cluster.Health().Shunned() == shunned }) == nil
@@ -124,7 +124,7 @@ func (g *Gateway) Wait() {
 	g.watcher.Wait()
 }
 
-// Serve answers a request that has come over conn. admit identifies its sender, or returns an error of
+// Serve answers a request that has come over conn. admit authenticates its sender, or returns an error of
 // Refuse. A read calls it again before each answer.
 func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, conn *Conn, admit func() (Client, error)) {
 	g.serving.RLock()
@@ -133,7 +133,7 @@ func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, conn *Conn, admi
 	defer x.memory.leave()
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
-	if g.cfg.Cluster.Health().Shunned() { // The load balancer can then choose a sound node.
+	if g.cfg.Cluster.Health().Shunned() { // The load balancer can then choose a healthy node.
 		w.Header().Set("Connection", "close")
 	}
 	if err := x.serve(); err != nil {

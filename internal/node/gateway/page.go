@@ -26,7 +26,8 @@ type page struct {
 	items []byte // their JSON, with commas between them
 }
 
-// add adds an item, or returns errFull. The first item is taken whatever its size, unless memory lacks.
+// add adds an item, or returns errFull. The first item is taken whatever its size, unless the memory budget is
+// exhausted.
 func (p *page) add(item any) error {
 	if p.count == p.most {
 		return errFull

@@ -18,7 +18,7 @@ func parseWait(text string) (time.Duration, error) {
 		wait, err = time.ParseDuration(text + "s")
 	}
 	if err != nil || wait < 0 || wait > maxWait {
-		return 0, malformed("wait=%.40s is no duration from 0s to %v", text, maxWait)
+		return 0, malformed("wait=%.40s is not a duration from 0s to %v", text, maxWait)
 	}
 	return wait, nil
 }
@@ -30,7 +30,7 @@ func parseMax(query url.Values, unset, most int) (int, error) {
 	}
 	n, err := strconv.Atoi(query.Get("max"))
 	if err != nil || n < 1 || n > most {
-		return 0, malformed("max=%.40s is no number from 1 to %d", query.Get("max"), most)
+		return 0, malformed("max=%.40s is not a number from 1 to %d", query.Get("max"), most)
 	}
 	return n, nil
 }
@@ -38,7 +38,7 @@ func parseMax(query url.Values, unset, most int) (int, error) {
 func parsePartition(text string) (int32, error) {
 	n, err := strconv.ParseUint(text, 10, 31)
 	if err != nil {
-		return 0, malformed("the partition %.40q is no number from 0 on", text)
+		return 0, malformed("the partition %.40q is not a non-negative integer", text)
 	}
 	return int32(n), nil
 }
@@ -58,8 +58,8 @@ func parseFrom(text string, now time.Time) (notation.Position, error) {
 			return p, nil
 		}
 	}
-	return notation.Position{}, malformed("from=%.40s is no position: write start, end, an offset (1234), a number of records "+
-		"before the end (-100), a time in UTC (2026-01-31T12:00), or a time before now (2h)", text)
+	return notation.Position{}, malformed("from=%.40s is not a valid position: write start, end, an offset (1234), a "+
+		"number of records before the end (-100), a time in UTC (2026-01-31T12:00), or a time before now (2h)", text)
 }
 
 // parseTime reads the time of a record.
@@ -79,5 +79,5 @@ func parseTime(text string, now time.Time) (time.Time, error) {
 			return time.UnixMilli(int64(milli)), nil
 		}
 	}
-	return time.Time{}, malformed("time=%.40s is no time: write 2026-01-31T12:00:00Z, @1769860800000 in milliseconds, or +2h", text)
+	return time.Time{}, malformed("time=%.40s is not a valid time: write 2026-01-31T12:00:00Z, @1769860800000 in milliseconds, or +2h", text)
 }

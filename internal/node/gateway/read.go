@@ -66,7 +66,7 @@ func (r *reader) next(until time.Time) ([]byte, error) {
 			break
 		}
 	}
-	if _, err := x.admit(); err != nil { // The login may have ended during the wait.
+	if _, err := x.admit(); err != nil { // The credentials may have expired or been revoked during the wait.
 		r.cursor.places = before
 		return nil, err
 	}
@@ -179,7 +179,7 @@ func gone(format string, args ...any) error {
 	return Refuse(http.StatusGone, format+": begin again without the cursor, and choose a position with from", args...)
 }
 
-// advance calls visit with the committed records of a fetch, and moves behind those that it takes.
+// advance calls visit with the committed records of a fetch, and advances past those that visit accepts.
 func (p *place) advance(ctx context.Context, got *kmsg.FetchResponseTopicPartition, visit func(int64, record.Record) error) error {
 	coming := got.AbortedTransactions
 	slices.SortFunc(coming, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {

@@ -54,7 +54,7 @@ func statusOf(err error) int {
 	return refusalOf(err).status
 }
 
-// passing says whether a request with this status has changed nothing, and may succeed later.
+// retriable reports whether a request with this status has changed nothing, and may succeed later.
 func passing(status int) bool {
 	return status == http.StatusServiceUnavailable || status == http.StatusTooManyRequests
 }
@@ -72,13 +72,13 @@ func fromKafka(code int16, message *string) error {
 	}
 	switch k {
 	case kerr.TopicAuthorizationFailed:
-		return Refuse(codeForbidden, "you lack the permission for this on the topic (chronik acl list shows the ACLs)")
+		return Refuse(codeForbidden, "not authorized for this operation on the topic (chronik acl list shows the ACLs)")
 	case kerr.GroupAuthorizationFailed:
-		return Refuse(codeForbidden, "you lack the permission to read the group (chronik acl list shows the ACLs)")
+		return Refuse(codeForbidden, "not authorized to read the group (chronik acl list shows the ACLs)")
 	case kerr.PolicyViolation:
 		return Refuse(http.StatusForbidden, "%s", text)
 	case kerr.InvalidTopicException:
-		return malformed("the topic is the server's own, or its name is not made of up to 249 letters, digits, '.', '_' and '-'")
+		return malformed("the topic is internal, or its name is not made of up to 249 letters, digits, '.', '_' and '-'")
 	case kerr.InvalidRequest, kerr.InvalidGroupID, kerr.GroupIDNotFound:
 		return malformed("%s", text)
 	case kerr.MessageTooLarge:

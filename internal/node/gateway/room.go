@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// roomBytes bounds the bodies and answers of all requests, and clientBytes those of one user at one
-	// address. So a client that stalls leaves memory to the others.
+	// budgetBytes limits the memory of all request and response bodies, and clientBytes that of one user at one
+	// address, so that a stalled client can't starve the others.
 	roomBytes   = 64 << 20
 	clientBytes = roomBytes * 3 / 4
 	// freeBytes is the size up to which a body or an answer does not count. The number of connections
@@ -21,7 +21,7 @@ const (
 
 var errNoRoom = Refuse(http.StatusServiceUnavailable, "too many large requests are being served: try again later")
 
-// room bounds the memory of bodies and answers.
+// budget limits the memory of request and response bodies.
 type room struct {
 	all *capacity.Limit
 
@@ -32,21 +32,21 @@ type room struct {
 type clientRoom struct {
 	*capacity.Limit
 	name     string
-	requests int // room.mu guards it
+	requests int // guarded by budget.mu
 }
 
 func newRoom() *room {
 	return &room{all: capacity.NewLimit(clock.System{}, roomBytes), clients: map[string]*clientRoom{}}
 }
 
-// portion is the memory of one request. The zero portion counts nothing.
+// reservation is one request's share of the budget. The zero value tracks nothing.
 type portion struct {
 	room *room
 	own  *clientRoom
 	held int64
 }
 
-// enter returns an empty portion for a client. Its leave must be called.
+// enter returns an empty reservation for a client. The caller must release it with leave.
 func (r *room) enter(name string) portion {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -59,8 +59,8 @@ func (r *room) enter(name string) portion {
 	return portion{room: r, own: own}
 }
 
-// need raises the portion to so many bytes. Only an empty portion waits, because requests that hold
-// memory would wait for each other.
+// need grows the reservation to size bytes. Only an empty reservation waits, because requests that hold memory
+// could deadlock.
 func (p *portion) need(ctx context.Context, size int) error {
 	more := int64(min(size, clientBytes)) - p.held
 	if more <= 0 || size <= freeBytes {
@@ -88,7 +88,7 @@ func (p *portion) acquire(ctx context.Context, from *capacity.Limit, n int64) bo
 	return got == n
 }
 
-// set makes the portion as large as the memory that is in use already, even beyond the limits.
+// set resizes the reservation to the memory that is already in use, even beyond the limits.
 func (p *portion) set(size int) {
 	if size <= freeBytes {
 		size = 0

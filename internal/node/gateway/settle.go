@@ -15,8 +15,8 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
 
-var errLockEnded = Refuse(http.StatusConflict, "the lock has ended: it has expired, the partition has lost its leader, "+
-	"or an earlier request has answered the job")
+var errLockEnded = Refuse(http.StatusConflict, "the lock is no longer held: it has expired, the partition has lost its "+
+	"leader, or an earlier request has acknowledged the job")
 
 // settlement ends or renews the locks on jobs.
 type settlement struct {
@@ -28,7 +28,7 @@ type settlement struct {
 	deadline   time.Time
 }
 
-// settled is what has become of a receipt.
+// settled is the acknowledgement result for one receipt.
 type settled struct {
 	Receipt string `json:"receipt"`
 	*refusal
@@ -81,16 +81,16 @@ func parseReceipts(body []byte) ([]receipt, error) {
 	for i, token := range tokens {
 		var ok bool
 		if receipts[i], ok = parseReceipt(token); !ok {
-			return nil, malformed("receipt %d is damaged: pass it on as its job has it", i+1)
+			return nil, malformed("receipt %d is invalid: send it exactly as it was returned with the job", i+1)
 		}
 	}
 	return receipts, nil
 }
 
-// settle acknowledges ascending offsets, and notes those that fail. The broker takes all or none, so a list
-// with an ended lock is halved until each receipt has an outcome of its own.
+// settle acknowledges ascending offsets, and records those that fail. The broker accepts all or none, so a list
+// with a lost lock is bisected until each receipt has its own result.
 func (s *settlement) settle(by holder, offsets []int64) {
-	err := Refuse(http.StatusServiceUnavailable, "not tried, because other receipts have used up the time of the request")
+	err := Refuse(http.StatusServiceUnavailable, "not attempted, because the request timed out on other receipts")
 	if time.Now().Before(s.deadline) && s.x.ctx.Err() == nil {
 		err = s.x.retrying(func() error { return s.acknowledge(by, offsets) })
 	}
@@ -141,8 +141,8 @@ func (s *settlement) acknowledge(by holder, offsets []int64) error {
 	return fromChange(got.ErrorCode, got.ErrorMessage)
 }
 
-// settledVerdict returns the error of a whole request: that with the highest status, so that the client
-// tries again if that can help any receipt.
+// settleError returns the error of a whole request: that with the highest status, so that the client tries
+// again if that can help any receipt.
 func settledVerdict(results []settled) error {
 	var worst *refusal
 	failed := 0

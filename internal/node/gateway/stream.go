@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// A stream sends the answers of reads as server-sent events, with their cursors as ids. A browser's
-// EventSource connects again when a stream ends, but gives up for good after an error status. So an error
-// that passes is sent as an event, even in place of the first answer.
+// A stream sends the answers of reads as server-sent events, with their cursors as ids. A browser's EventSource
+// connects again when a stream ends, but gives up for good after an error status. So a retriable error is sent
+// as an event, even in place of the first answer.
 
 const (
 	lastEventID = "Last-Event-ID"
-	// idleEvents is the time between the events of a stream without records. They keep proxies from closing
-	// it. With streamPatience, after which a stream reports an error, it stays below 15 seconds.
+	// idleEvents is the time between the events of a stream without records. They keep proxies from closing it.
+	// With streamRetryTimeout, after which a stream reports an error, it stays below 15 seconds.
 	idleEvents     = 12 * time.Second
 	streamPatience = 2 * time.Second
 )

@@ -26,7 +26,7 @@ type job struct {
 	Receipt string `json:"receipt"`
 }
 
-// taking is a take in progress.
+// taking is the state of a take request, which acquires jobs from a share group.
 type taking struct {
 	x           *exchange
 	group, name string // name is the topic's
@@ -87,8 +87,8 @@ func (t *taking) fetch(until time.Time) error {
 	if err != nil {
 		return err
 	}
-	// Jobs that find no memory once they are locked lose an attempt. So the take waits for memory first,
-	// but holds none while it waits for jobs.
+	// An acquired job loses a delivery attempt if there is no memory to return it. So the request waits for memory
+	// first, but holds none while it waits for jobs.
 	if err := x.memory.need(x.ctx, 2*pageBytes); err != nil {
 		return err
 	}

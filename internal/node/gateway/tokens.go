@@ -10,8 +10,8 @@ import (
 	"slices"
 )
 
-// Cursors and receipts are tokens: a byte for the kind, the fields, and a CRC-32 of both, in base64 for
-// URLs. The sum finds tokens that were cut or mistyped. Tokens grant no permission, so they need no
+// Cursors and receipts are tokens: a byte for the kind, the fields, and a CRC-32 of both, in base64 for URLs.
+// The checksum detects tokens that were truncated or mistyped. Tokens grant no permission, so they need no
 // signature. Clients store them, so later releases must read these kinds.
 const (
 	cursorKind  = 1
@@ -33,18 +33,18 @@ func openToken(kind byte, token string) []byte {
 	return b[1:end]
 }
 
-// maxPartitions bounds the partitions of a cursor, so that it fits into an address.
+// maxPartitions bounds the partitions of a cursor, so that it fits into a URL.
 const maxPartitions = 256
 
-// cursor is how far a reader has come. Its fields are the topic's id, a byte for whole, and three varints
-// for each place.
+// cursor is a reader's position in a topic. It is encoded as the topic id, a byte for whole, and three varints
+// for each partition.
 type cursor struct {
 	topic  [16]byte
 	whole  bool    // it covers the whole topic, also partitions that are added
 	places []place // in the order in which they are read next
 }
 
-// place is the position of a reader in a partition.
+// partitionCursor is the position of a reader in a partition.
 type place struct {
 	index  int32
 	offset int64 // of the next record
@@ -64,7 +64,7 @@ func (c *cursor) String() string {
 	return sealToken(cursorKind, b)
 }
 
-var errCursor = malformed("the cursor is damaged: pass it on as an answer has it")
+var errCursor = malformed("the cursor is invalid: send it exactly as it was returned")
 
 func parseCursor(token string) (*cursor, error) {
 	b := openToken(cursorKind, token)

@@ -46,7 +46,7 @@ func (x *exchange) topic(name string, create bool) (topic, error) {
 }
 
 // topicWith is topic for a request that expects something of the topic, such as a partition. The client may
-// know that from another node, so check's error counts only by the latest metadata.
+// know that from another node, so check's error is returned only after the metadata has been refreshed.
 func (x *exchange) topicWith(name string, create bool, check func(topic) error) (topic, error) {
 	t, err := x.topic(name, create)
 	if err != nil || check(t) == nil {

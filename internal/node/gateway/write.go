@@ -14,7 +14,7 @@ import (
 // writeTimeout bounds the time in which the batches of a request are sent and committed.
 const writeTimeout = 30 * time.Second
 
-// outcome is what has become of a record. It has an offset or a refusal.
+// outcome is the result of writing one record: an offset or an error.
 type outcome struct {
 	Partition int32  `json:"partition"`
 	Offset    *int64 `json:"offset,omitempty"`
@@ -91,7 +91,7 @@ func (w *writing) prepare(records []*notation.Message) ([][]*batch, error) {
 			return nil, err
 		}
 		if !w.topic.writable {
-			continue // The broker refuses the client, and logs that. It must learn nothing of the rules.
+			continue // The broker denies and logs the write. The client must not learn the validation rules.
 		}
 		if b.size > limit {
 			w.fail(b.members, Refuse(http.StatusRequestEntityTooLarge, "it takes %d bytes, and the topic's max.message.bytes is %d", b.size, limit))
@@ -99,7 +99,7 @@ func (w *writing) prepare(records []*notation.Message) ([][]*batch, error) {
 		}
 		faults, err := rules.Faults(w.x.ctx, w.topic.Topic, b.data)
 		if err != nil {
-			return nil, Refuse(http.StatusServiceUnavailable, "the topic demands a schema, and the registry can't be asked: %v", err)
+			return nil, Refuse(http.StatusServiceUnavailable, "the topic has schema validation enabled, but the schema registry is unavailable: %v", err)
 		}
 		for _, f := range faults {
 			w.fail(b.members[f.Index:f.Index+1], Refuse(http.StatusUnprocessableEntity, "%s", f.Message))
@@ -137,7 +137,7 @@ func (w *writing) send(round []*batch, deadline time.Time) {
 func (w *writing) produce(round []*batch, deadline time.Time) (*kmsg.ProduceResponse, error) {
 	left := millisUntil(deadline)
 	if left == 0 || w.x.ctx.Err() != nil {
-		return nil, Refuse(http.StatusServiceUnavailable, "not written, because the time of the request is over")
+		return nil, Refuse(http.StatusServiceUnavailable, "not written, because the request timed out")
 	}
 	to := kmsg.ProduceRequestTopic{TopicID: w.topic.ID}
 	for _, b := range round {
@@ -148,7 +148,8 @@ func (w *writing) produce(round []*batch, deadline time.Time) (*kmsg.ProduceResp
 	return ask[*kmsg.ProduceResponse](w.x.ctx, w.x, req)
 }
 
-// verdict returns the error of a whole write. Every status but 200 and 504 promises that nothing was written.
+// writeError returns the error of a whole write. Every status but 200 and 504 guarantees that nothing was
+// written.
 func verdict(outcomes []outcome) error {
 	first, changed := -1, false
 	for i, o := range outcomes {

@@ -1,8 +1,8 @@
-// Package history keeps the last hour of a node's traffic and of its groups' lag in memory, for the
-// graphs of the console. Each node records what it leads and coordinates, at the same times of its
-// clock. The node that makes a page asks all nodes, and adds their answers up.
+// Package history keeps the last hour of a node's throughput and consumer lag in memory, for the console's
+// graphs. Each node samples the partitions that it leads and the groups that it coordinates, at aligned times.
+// The node that renders a page queries all nodes and sums the results.
 //
-// It checks no permissions: a query must name only what the person may see.
+// It performs no authorization: a query must name only what the user may see.
 package history
 
 import (
@@ -42,7 +42,7 @@ type Reader struct{ Group, Topic string }
 type Sample struct {
 	Traffic map[string]Counters // by topic
 	Lags    map[Reader]int64
-	// MoreTopics and MoreLags say that the node has too many to tell all apart.
+	// MoreTopics and MoreLags mean that the node has exceeded its limit on series.
 	MoreTopics, MoreLags bool
 }
 
@@ -111,7 +111,7 @@ func (r *Recorder) Record(at time.Time, s Sample) {
 	r.before, r.at = s.Traffic, at
 }
 
-// add adds to a point. It returns false if there is no room for the series.
+// add adds to a point. It returns false if a new series would exceed maxSeries.
 func (r *Recorder) add(k key, i int, value float32) bool {
 	of := r.series[k]
 	if of == nil {

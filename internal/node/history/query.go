@@ -15,7 +15,7 @@ const (
 
 	// settle is how long nodes may take for a sample, including the difference of their clocks.
 	settle = 5 * time.Second
-	// patience is how long a page waits for a node.
+	// queryTimeout is how long a query waits for a node.
 	patience = 2 * time.Second
 )
 
@@ -92,12 +92,12 @@ func (r *Recorder) HandleCall(body []byte) ([]byte, error) {
 	return json.Marshal(r.Answer(q))
 }
 
-// Gather adds up the answers of nodes, for each of which call makes a call of rpc.MethodHistory.
-// lacking has those that did not answer, or that lack a part of the others' time.
+// Gather queries the nodes through call (rpc.MethodHistory) and sums the responses. lacking lists the nodes
+// that did not respond, or whose history is shorter than that of the others.
 func Gather(ctx context.Context, q Query, nodes []int32, call func(context.Context, int32, []byte) ([]byte, error)) (all Answer, lacking []int32) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	question, _ := json.Marshal(q) // strings and a time of this era
+	question, _ := json.Marshal(q) // encoding strings and a current time can't fail
 	answers := make([]*Answer, len(nodes))
 	var calls sync.WaitGroup
 	for i, node := range nodes {

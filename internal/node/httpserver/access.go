@@ -24,29 +24,29 @@ const (
 	Users
 	// Admins are the super users among them.
 	Admins
-	// AdminsOrLocal are these, and every program on the node's machine that asks at localhost or a
-	// loopback address, without a proxy.
+	// AdminsOrLocal admits super users, and local clients that connect to localhost or a loopback address without
+	// a proxy.
 	AdminsOrLocal
-	// UsersOrLocal are Users and these programs.
+	// UsersOrLocal admits Users and those local clients.
 	UsersOrLocal
 )
 
 // local says whether programs on the node's machine have access.
 func (a Access) local() bool { return a == AdminsOrLocal || a == UsersOrLocal }
 
-// admins says whether only super users have access, apart from these programs.
+// admins says whether only super users have access, apart from local clients.
 func (a Access) admins() bool { return a == Admins || a == AdminsOrLocal }
 
-// Identities identifies clients. Its methods are safe for concurrent use.
+// Identities authenticates clients. Its methods are safe for concurrent use.
 type Identities interface {
 	// ByCertificate returns whose certificate this is. TLS has verified it.
 	ByCertificate(*x509.Certificate) (auth.Principal, error)
 	// ByPassword checks a user's password. The error matches auth.ErrCredentials if the user does
 	// not exist or has another one, and is ErrNotReady while the users are not known.
 	ByPassword(ctx context.Context, user, password string) error
-	// ByToken returns the principal of an identity provider's token, and the token's end.
+	// ByToken returns the principal of an identity provider's token, and the token's expiry.
 	ByToken(ctx context.Context, token string) (auth.Principal, time.Time, error)
-	// Now returns the time against which a token's end is checked.
+	// Now returns the time against which a token's expiry is checked.
 	Now() time.Time
 	// Super says whether a principal is a super user.
 	Super(auth.Principal) bool
@@ -67,7 +67,7 @@ type guard struct {
 	audit      *auth.Audit
 	hosts      []string
 	refuses    func() Proofs
-	checking   chan struct{} // has an element while a password is being checked: one at a time, since each takes milliseconds of a processor
+	checking   chan struct{} // a semaphore: one password check at a time, because each costs milliseconds of CPU
 }
 
 func newGuard(cfg *Config) *guard {
@@ -94,14 +94,16 @@ func (r *refusal) challenge(w http.ResponseWriter) {
 var ErrNotReady error = &refusal{http.StatusServiceUnavailable, "the node does not know the cluster's users yet: try again later, or use a client certificate"}
 
 var (
-	errNobody = &refusal{http.StatusUnauthorized, "this needs a client certificate of the cluster's authority (chronik cert client), or the name and password of a user"}
-	errRemote = &refusal{http.StatusUnauthorized, errNobody.text + ", or a program on the node's machine that asks at localhost, and not through a proxy"}
-	errPlain  = &refusal{http.StatusForbidden, "this needs https, and a client certificate of the cluster's authority (chronik cert client) or the name and password of a user"}
+	errNobody = &refusal{http.StatusUnauthorized, "this needs a client certificate signed by the cluster's CA (chronik " +
+		"cert client), or the name and password of a user"}
+	errRemote = &refusal{http.StatusUnauthorized, errNobody.text + ", or a direct request to localhost from the node's machine, not through a proxy"}
+	errPlain  = &refusal{http.StatusForbidden, "this needs https, and a client certificate signed by the cluster's CA " +
+		"(chronik cert client) or the name and password of a user"}
 	errAdmins = &refusal{http.StatusForbidden, "only super users may read this (super.users)"}
 	errBusy   = &refusal{http.StatusServiceUnavailable, "too many passwords are being checked: try again later"}
 )
 
-// only returns next for clients that have access.
+// only wraps next, so that it serves only authorized clients.
 func (g *guard) only(a Access, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
@@ -131,8 +133,8 @@ func (g *guard) only(a Access, next http.Handler) http.Handler {
 	})
 }
 
-// may says whether a client has access, to answer it in full or in part. Many clients ask for
-// health without credentials, so that is no attempt to log in. A wrong password is one.
+// may reports whether a client is authorized for the detailed response. Health probes often have no
+// credentials, so only a wrong password is audited as a failed authentication.
 func (g *guard) may(a Access, r *http.Request) bool {
 	if a == Everyone {
 		return !g.misled(r)
@@ -170,8 +172,8 @@ func answer(w http.ResponseWriter, err error) {
 	http.Error(w, said.text, said.status)
 }
 
-// identify returns the sender of a request. If the client proves nothing, it returns an error, and
-// the identity that the client claims.
+// identify authenticates the sender of a request. On failure it returns an error, and the identity that the
+// client claimed.
 func (g *guard) identify(r *http.Request) (auth.Principal, error) {
 	secure := secureOf(r)
 	if secure == nil && !overLoopback(r) {

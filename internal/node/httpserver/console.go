@@ -9,12 +9,12 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// Console serves pages for people, on all paths that are not for programs.
+// Console serves the web console on all paths that no API uses.
 type Console interface {
 	ServeConsole(w http.ResponseWriter, r *http.Request, v *Visitor)
 }
 
-// Proofs are ways in which visitors authenticate.
+// AuthMethods is a set of authentication methods.
 type Proofs struct{ Certificates, Passwords, Tokens bool }
 
 // Visitor is a client that requests a page of the console, as far as the connection identifies it.
@@ -26,7 +26,7 @@ type Visitor struct {
 	Valid func() bool
 	// Entered logs that the visitor has begun to use the console with it.
 	Entered func()
-	// Open says that the visitor may use the console without having proved anything.
+	// Open says that the visitor may use the console without authenticating.
 	Open bool
 	// Secure reports that no other program can read the connection, so that a password may be sent
 	// over it.
@@ -89,12 +89,12 @@ func (g *guard) console(access Access, crowded func() bool, next Console) http.H
 // errToken refuses a token. The log says why.
 var errToken = &refusal{http.StatusUnauthorized, "the token is refused"}
 
-// errNoTokens refuses a valid token that would open no Kafka listener.
-var errNoTokens = &refusal{http.StatusForbidden, "no Kafka listener of this node admits you by a " +
-	"token alone, so the console takes tokens only with --console-access users"}
+// errNoTokens rejects a valid token that no Kafka listener would accept on its own.
+var errNoTokens = &refusal{http.StatusForbidden, "no Kafka listener of this node authenticates clients by a token alone, " +
+	"so the console accepts tokens only with --console-access users"}
 
-// proven identifies the visitor by a token or a certificate. A proxy that logs users in passes on
-// their tokens, and has a certificate of its own.
+// authenticate identifies the visitor by a token or a certificate. The token takes precedence, because an
+// authenticating proxy forwards its users' tokens but presents its own certificate.
 func (g *guard) proven(v *Visitor, r *http.Request, refuses Proofs) error {
 	how, secure := "certificate", secureOf(r)
 	if token, ok := bearer(r); ok {

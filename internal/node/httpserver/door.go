@@ -20,8 +20,8 @@ import (
 // maxLogins is how many checked passwords are remembered.
 const maxLogins = 4096
 
-// APIConfig configures an address for programs: that of the schema registry, or of the gateway. Fields
-// without a comment are as in Config.
+// APIConfig configures the listener of an HTTP API: the schema registry or the gateway. Fields without a
+// comment are as in Config.
 type APIConfig struct {
 	Addr       string
 	Logger     *slog.Logger
@@ -29,9 +29,9 @@ type APIConfig struct {
 	Identities Identities
 	Audit      *auth.Audit
 	Hosts      []string
-	// Open admits clients that prove nothing, as auth.Anonymous.
+	// Open admits unauthenticated clients as auth.Anonymous.
 	Open bool
-	// Refuses returns the proofs that do not count here.
+	// Refuses returns the authentication methods that this API rejects.
 	Refuses func() Proofs
 	// Users returns the users of the cluster.
 	Users func() *auth.Users
@@ -40,11 +40,11 @@ type APIConfig struct {
 	Policy func(ctx context.Context, loggedIn bool) (*auth.Policy, error)
 }
 
-// door is the listener of an API, and identifies its clients.
+// apiListener is the listener of an HTTP API. It authenticates the clients.
 type door struct {
 	APIConfig
-	port    string // the beginning of the API's flags
-	title   string // names the API for people
+	port    string // the prefix of the API's flags
+	title   string // the API's name in messages
 	server  *Config
 	guard   *guard
 	ln      *netlimit.Listener
@@ -55,7 +55,7 @@ type door struct {
 	logins map[[sha256.Size]byte][]byte // the ClientKey for a salted user and password
 }
 
-// openDoor listens for so many connections at a time.
+// listenAPI opens an apiListener with a connection limit.
 func openDoor(cfg APIConfig, port, title string, connections int) (*door, error) {
 	inner, err := net.Listen("tcp", cfg.Addr)
 	if err != nil {
@@ -83,7 +83,7 @@ func (v *Visitor) principal() auth.Principal {
 // admit returns the sender of a request, and the ACLs in force.
 func (d *door) admit(r *http.Request) (*Visitor, *auth.Policy, error) {
 	if d.origins.Check(r) != nil {
-		return nil, nil, &refusal{http.StatusForbidden, "pages of other sites may not change anything through " + d.title}
+		return nil, nil, &refusal{http.StatusForbidden, "cross-origin requests may not change anything through " + d.title}
 	}
 	policy, err := d.Policy(r.Context(), r.Header.Get("Authorization") != "")
 	if err != nil {
@@ -101,7 +101,7 @@ func (d *door) admit(r *http.Request) (*Visitor, *auth.Policy, error) {
 	return v, policy, nil
 }
 
-// identify names the visitor. After an error, v.User is the user that the client claims to be.
+// identify authenticates the visitor. After an error, v.User is the user that the client claims to be.
 func (d *door) identify(v *Visitor, r *http.Request) error {
 	var refuses Proofs
 	if secureOf(r) != nil || r.Header.Get("Authorization") != "" {
@@ -124,7 +124,7 @@ func (d *door) identify(v *Visitor, r *http.Request) error {
 		return err
 	case !d.Open:
 		return errNobody
-	case fromPage(r) && !d.guard.knowsHost(r.Host): // see guard.misled
+	case fromPage(r) && !d.guard.knowsHost(r.Host): // see guard.rebindingRisk
 		return errHost
 	}
 	return nil
@@ -139,12 +139,12 @@ func fromPage(r *http.Request) bool {
 }
 
 func (d *door) weakProof() error {
-	return &refusal{http.StatusForbidden, "no Kafka listener of this node admits you by a password or a token alone, " +
-		"so " + d.title + " takes it only with --" + d.port + "-access users"}
+	return &refusal{http.StatusForbidden, "no Kafka listener of this node authenticates clients by a password or a token " +
+		"alone, so " + d.title + " accepts it only with --" + d.port + "-access users"}
 }
 
-// checkPassword takes milliseconds only for the first request with a password. The result holds for
-// as long as the user has that password.
+// checkPassword verifies a password, which takes milliseconds. It caches a success for as long as the user
+// keeps that password.
 func (d *door) checkPassword(r *http.Request, user, password string) error {
 	login := sha256.Sum256([]byte(d.salt + user + ":" + password))
 	d.mu.Lock()

@@ -17,7 +17,8 @@ import (
 // long is refused. Other clients get their answers meanwhile.
 func TestFloodsOfTheAdminPortAreBounded(t *testing.T) {
 	fine := func() error { return nil }
-	s, err := Start(Config{Addr: "127.0.0.1:0", Ready: fine, Healthy: fine, Gatherer: prometheus.NewRegistry(), Logger: slog.New(slog.DiscardHandler), MaxConnections: 8,
+	s, err := Start(Config{Addr: "127.0.0.1:0", Ready: fine, Healthy: fine, Gatherer: prometheus.NewRegistry(),
+		Logger: slog.New(slog.DiscardHandler), MaxConnections: 8,
 		HeaderTimeout: 300 * time.Millisecond})
 	if err != nil {
 		t.Fatal(err)

@@ -1,6 +1,5 @@
-// Package httpserver serves a node's health, metrics and profiles over HTTP: /healthz, /readyz,
-// /metrics, /debug/pprof/. It serves the schema registry and the gateway at addresses of their own, to
-// clients that it identifies in the same ways.
+// Package httpserver serves a node's admin endpoints: /healthz, /readyz, /metrics and /debug/pprof/. It also
+// serves the schema registry and the HTTP gateway on separate listeners, with the same authentication methods.
 package httpserver
 
 import (
@@ -51,7 +50,8 @@ type Config struct {
 	// Everyone, Users, or AdminsOrLocal for users and programs on the node's machine.
 	Console       Console
 	ConsoleAccess Access
-	// ConsoleRefuses returns the proofs that count for metrics and profiles only. It may be nil.
+	// ConsoleRefuses returns the authentication methods that are valid for metrics and profiles only. It may be
+	// nil.
 	ConsoleRefuses func() Proofs
 	// Identities and Audit are needed unless both are for everyone.
 	Identities Identities
@@ -101,7 +101,8 @@ func Start(cfg Config) (*Server, error) {
 	}
 	mux.HandleFunc("GET /healthz", probe(cfg.Healthy, notes))
 	mux.HandleFunc("GET /readyz", probe(cfg.Ready, notes))
-	for path, profile := range map[string]http.HandlerFunc{"/debug/pprof/": pprof.Index, "/debug/pprof/profile": pprof.Profile, "/debug/pprof/trace": pprof.Trace} {
+	for path, profile := range map[string]http.HandlerFunc{"/debug/pprof/": pprof.Index, "/debug/pprof/profile": pprof.Profile,
+		"/debug/pprof/trace": pprof.Trace} {
 		mux.Handle("GET "+path, g.only(cfg.Profiles, profile))
 	}
 	metrics := promhttp.HandlerFor(cfg.Gatherer, promhttp.HandlerOpts{MaxRequestsInFlight: 4, Timeout: 10 * time.Second})

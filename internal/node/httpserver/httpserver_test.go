@@ -88,7 +88,8 @@ func TestProbesSayWhatSuffers(t *testing.T) {
 		who  visitor
 		want string
 	}{
-		{visitor{}, "1 partition has no leader\n"}, {visitor{nil, "alice", "alice"}, "t-3 has no leader\n"}, {visitor{nil, "alice", "wrong"}, "1 partition has no leader\n"},
+		{visitor{}, "1 partition has no leader\n"}, {visitor{nil, "alice", "alice"}, "t-3 has no leader\n"},
+		{visitor{nil, "alice", "wrong"}, "1 partition has no leader\n"},
 	} {
 		if status, body, _ := c.who.get(t, s, "/healthz"); status != 200 || body != "ok\n"+c.want {
 			t.Errorf("%q, sound: %d %q", c.who.user, status, body)

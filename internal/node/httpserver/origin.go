@@ -10,12 +10,13 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 )
 
-// errHost is for browsers whose page has another name than the node.
-var errHost = &refusal{http.StatusMisdirectedRequest, "this node does not know the host name of this address as its own: use localhost, an IP address, or the name that the node advertises"}
+// errHost rejects a browser request whose Host header does not name this node.
+var errHost = &refusal{http.StatusMisdirectedRequest, "the host name in the request is not one of this node's: use " +
+	"localhost, an IP address, or the name that the node advertises"}
 
-// isLocal reports whether a program on the node's own machine makes a request. Such a program needs
-// no login for some pages. A request that is seen to come through a proxy is not local. But a
-// proxy's requests can look like any program's, so --trust-local=false gives local ones no access.
+// isLocal reports whether a program on the node's own machine makes a request. Such a program needs no
+// authentication for some pages. A request that is seen to come through a proxy is not local. But a proxy's
+// requests can look like any program's, so --trust-local=false gives local ones no access.
 func isLocal(r *http.Request) bool {
 	return overLoopback(r) && !forwarded(r) && namesLoopback(r.Host)
 }
@@ -69,10 +70,9 @@ func (g *guard) knowsHost(host string) bool {
 	return err == nil
 }
 
-// misled reports whether a browser asks for a host that the node does not know. A foreign web page
-// can have its own name resolve to this node (DNS rebinding), and could then read the pages that
-// need no login. Other programs may use any name, for example Prometheus the name of a load
-// balancer.
+// rebindingRisk reports whether a browser asks for a host that the node does not know. A foreign web page can
+// have its own name resolve to this node (DNS rebinding), and could then read the pages that need no
+// authentication. Other programs may use any name, for example Prometheus the name of a load balancer.
 func (g *guard) misled(r *http.Request) bool {
 	_, browser := r.Header["Accept-Language"]
 	return (browser || strings.HasPrefix(r.UserAgent(), "Mozilla/")) && !g.knowsHost(r.Host)

@@ -38,7 +38,8 @@ func TestOnlyProgramsOfTheMachineAreLocal(t *testing.T) {
 			t.Errorf("at %s: %d", host, status)
 		}
 	}
-	for _, host := range []string{"h1.example.com", "H1.Example.com:80", "192.0.2.7", "evil.example.com", "localhost.example.com:9644", "127.0.0.1.example.com", "h1.example.com.evil.com"} {
+	for _, host := range []string{"h1.example.com", "H1.Example.com:80", "192.0.2.7", "evil.example.com",
+		"localhost.example.com:9644", "127.0.0.1.example.com", "h1.example.com.evil.com"} {
 		if status := askAt(t, s, "/debug/pprof/", host, nil); status != http.StatusUnauthorized {
 			t.Errorf("at %s: %d", host, status)
 		}
@@ -99,7 +100,8 @@ func TestTheConsoleIsClosedBehindASilentProxy(t *testing.T) {
 	s := guarded(t, io.Discard, func(c *Config) {
 		c.Console, c.ConsoleAccess, c.Hosts = front{}, AdminsOrLocal, []string{"h1.example.com"}
 	})
-	for host, want := range map[string]int{"localhost:9644": 200, "localhost.": 200, "127.0.0.1:8080": 200, "[::1]:9644": 200, "h1.example.com": 401, "192.0.2.7:9644": 401, "evil.example.com": 401} {
+	for host, want := range map[string]int{"localhost:9644": 200, "localhost.": 200, "127.0.0.1:8080": 200, "[::1]:9644": 200,
+		"h1.example.com": 401, "192.0.2.7:9644": 401, "evil.example.com": 401} {
 		if status := askAt(t, s, "/", host, nil); status != want {
 			t.Errorf("at %s: %d", host, status)
 		}

@@ -13,20 +13,21 @@ const (
 	// smallBody is the size up to which any number of requests are served at a time, in bytes.
 	// largeAtOnce bounds the others, and the lists of all schemas, subjects or contexts.
 	smallBody, largeAtOnce = 32 << 10, 4
-	// roomBytes is how much of bodies and answers may be on its way without a turn.
+	// budgetBytes is how many request and response bytes may be in flight without a turn, which is a concurrency
+	// slot of registry.Turns.
 	roomBytes = 64 << 20
 )
 
 var errNoTurn = &refusal{http.StatusServiceUnavailable, "too many large requests are being served: try again later"}
 
-// room bounds the memory of the registry's large requests. They take turns while the node works on
-// them. While it waits for a client, only the bytes in memory count, until those fill the room.
+// budget limits the memory of large registry requests. A request holds a turn while the node processes it.
+// While it waits for client I/O it needs none, unless the buffered bytes exceed budgetBytes.
 type room struct {
 	bytes atomic.Int64
 	turns registry.Turns
 }
 
-// portion is what one request has of the room.
+// reservation is one request's share of the budget.
 type portion struct {
 	room  *room
 	w     http.ResponseWriter

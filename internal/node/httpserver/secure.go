@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 )
 
-// either is a connection over which a client speaks HTTP, with TLS or without. Probes of health
-// need no certificates then, and may go on as before when a node gets some.
+// either is a connection that detects whether its client uses TLS or plain HTTP. Health probes therefore need
+// no certificates, and keep working when TLS is enabled.
 type either struct {
 	net.Conn
 	*secureConfig

@@ -164,7 +164,8 @@ func TestWhoMayReadWhat(t *testing.T) {
 		{"an unknown user", visitor{with(""), "bob", "bob"}, 200, 401, 401},
 		{"a user before the users are known", visitor{with(""), "early", "early"}, 200, 503, 503},
 	} {
-		for path, want := range map[string]int{"/healthz": c.health, "/readyz": c.health, "/metrics": c.metrics, "/debug/pprof/": c.profiles, "/debug/pprof/heap": c.profiles} {
+		for path, want := range map[string]int{"/healthz": c.health, "/readyz": c.health, "/metrics": c.metrics,
+			"/debug/pprof/": c.profiles, "/debug/pprof/heap": c.profiles} {
 			status, body, header := c.visitor.get(t, s, path)
 			if status != want || (status == 401) != (header.Get("WWW-Authenticate") != "") {
 				t.Errorf("%s, %s: %d %s", c.who, path, status, body)
@@ -211,7 +212,8 @@ func TestPasswordsNeedTLSFromOtherMachines(t *testing.T) {
 		t.Errorf("the same machine: %d", w.Code)
 	}
 	for _, ends := range [][2]string{{"192.0.2.7:4000", "192.0.2.1:9644"}, {"192.0.2.1:4000", "192.0.2.1:9644"}, {"192.0.2.7:4000", "127.0.0.1:9644"}} {
-		if w := ask(ends[0], ends[1]); w.Code != http.StatusForbidden || !strings.Contains(w.Body.String(), "https") || w.Header().Get("WWW-Authenticate") != "" {
+		if w := ask(ends[0], ends[1]); w.Code != http.StatusForbidden || !strings.Contains(w.Body.String(), "https") ||
+			w.Header().Get("WWW-Authenticate") != "" {
 			t.Errorf("%s: %d %s", ends, w.Code, w.Body)
 		}
 	}

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// maxAhead is how many chunks may be in front of an answer on a link. It is twice as many as the
-// transport queues of the usual size.
+// maxAhead is how many chunks may be queued ahead of a response on a connection. It is twice the
+// number of default-sized chunks that the transport queues.
 const maxAhead = 128
 
 // arrivals counts the chunks with data that have come from each node, for all partitions and

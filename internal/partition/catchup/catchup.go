@@ -1,10 +1,11 @@
-// Package catchup brings a replica up to the state that a snapshot describes.
+// Package catchup transfers the records that a lagging replica needs before it can install a Raft
+// snapshot.
 //
-// A raft snapshot holds no records. A follower that the leader's log no longer reaches fetches them
-// from the leader's segments, by offset: Stager asks, and Server answers. If the follower's log
-// ends inside the leader's, it fetches only the missing records, the delta, into its own segments.
-// Those records are committed, so they may be there before raft's log says so. Otherwise it fetches
-// a full copy into a new generation, which raft then installs.
+// A snapshot holds no records. A follower that has fallen behind the leader's Raft log fetches them
+// from the leader's segments, by offset: Stager sends the requests, and Server responds. If the
+// follower's log ends inside the leader's, it fetches only the missing records, the delta, into its
+// own segments. Those records are committed, so they may be stored ahead of its Raft log. Otherwise
+// it fetches a full copy into a new generation (package store), which Raft then installs.
 package catchup
 
 import (
@@ -24,7 +25,7 @@ type Partition interface {
 	// LogStart and HighWatermark bound the records that other replicas may be sent.
 	LogStart() int64
 	HighWatermark() int64
-	// ReadSound reads committed, checked batches from offset on, below limit.
+	// ReadVerified reads committed, checked batches from offset on, below limit.
 	ReadSound(offset, limit int64, maxBytes int) ([]byte, error)
 	// SegmentConfig returns the topic's configuration of segments as it is at the moment.
 	SegmentConfig() segment.Config

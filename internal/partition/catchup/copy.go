@@ -12,8 +12,8 @@ import (
 
 var probeLed = probe.New("a follower went on by a delta after it had led")
 
-// flushBytes is how much a catch-up appends between two flushes. It bounds the pages of seals that
-// wait in memory.
+// flushBytes is how much a catch-up appends between two flushes. It bounds the segment index pages
+// that are buffered in memory.
 const flushBytes = 1 << 30
 
 // openGeneration begins an empty generation, in the place of any that the attempt has filled.
@@ -202,7 +202,7 @@ func sameLast(g *store.Generation, c *Chunk) bool {
 	}
 	own, ok, err := g.BatchAt(h.LastOffset())
 	switch compacted := h.LastOffset() < max(c.Holes, g.State().Holes); {
-	case err != nil: // it is damaged or trimmed here; one leader gives an offset to one batch
+	case err != nil: // it is corrupt or trimmed here; one leader gives an offset to one batch
 		return compacted || g.EpochAt(h.LastOffset()) == h.LeaderEpoch
 	case compacted:
 		return !ok || own.LeaderEpoch == h.LeaderEpoch && own.BaseOffset == h.BaseOffset && own.LastOffsetDelta == h.LastOffsetDelta

@@ -19,7 +19,7 @@ var ErrMalformed = errors.New("partition: malformed delta message")
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Two messages bring a follower up to the state that a snapshot describes (docs/internals/raft.md,
-// rule 13), and a damaged replica the records that it lacks. Both are big endian.
+// rule 13), and a corrupt replica the records that it lacks. Both are big endian.
 //
 // Request:
 //
@@ -201,7 +201,7 @@ func DecodeChunk(b []byte) (Chunk, error) {
 	return c, nil
 }
 
-// Check checks a chunk's batches one by one: each must be sound and follow the one before, except
+// Check checks a chunk's batches one by one: each must be intact and follow the one before, except
 // for gaps that compaction left. It returns the offset at which the first batch begins, -1 if there
 // is none.
 func (c *Chunk) Check() (first int64, err error) {

@@ -17,7 +17,7 @@ import (
 const stagedLife = 10 * time.Second
 
 var (
-	// ErrSuperseded ends an attempt that another one takes the place of.
+	// ErrSuperseded ends an attempt that a newer one replaces.
 	ErrSuperseded = errors.New("partition: a newer snapshot is fetched instead")
 	// ErrNoProgress ends an attempt whose source is silent.
 	ErrNoProgress = errors.New("partition: the leader sent nothing for too long")
@@ -33,8 +33,8 @@ type Target struct {
 	// can't be used.
 	StateBytes int64
 	TakeState  func(state []byte) error
-	// Listed, if set, returns the offset below which the bucket has the records (KIP-1023). It is
-	// called once the state is known.
+	// Listed, if set, returns the offset below which object storage has the records (KIP-1023). It
+	// is called once the state is known.
 	Listed func() int64
 	HasLed bool // the replica has led in this process; only a probe uses it
 }
@@ -364,7 +364,7 @@ func (s *Stager) begin(g *store.Generation, a *attempt) error {
 	a.full = true
 	a.start = min(a.start, a.target.End)
 	a.next = a.start
-	s.cfg.Logger.Warn("catching up whole", "own_end", end, "leader_start", a.start, "to", a.target.End, "leader", a.source.Node)
+	s.cfg.Logger.Warn("catching up by full copy", "own_end", end, "leader_start", a.start, "to", a.target.End, "leader", a.source.Node)
 	return s.openGeneration(a)
 }
 

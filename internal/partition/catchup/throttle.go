@@ -6,7 +6,7 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// inquiryInterval is how often a follower that is held back asks whether it is needed.
+// inquiryInterval is how often a throttled follower asks whether the Raft group needs it to commit.
 const inquiryInterval = time.Second
 
 // receivesThrottled says whether follower.replication.throttled.rate is configured for this

@@ -1,6 +1,6 @@
-// Package cleaner compacts the partitions of a node that have the cleanup.policy compact, one after
-// the other, at a bounded rate and with bounded memory. It works as Kafka's log cleaner with one
-// thread. Which records a compaction keeps is decided in internal/storage/segment.
+// Package cleaner compacts a node's partitions with cleanup.policy=compact, one at a time, at a
+// limited rate and with bounded memory. It corresponds to Kafka's log cleaner with one thread.
+// internal/storage/segment decides which records a compaction keeps.
 package cleaner
 
 import (
@@ -135,7 +135,7 @@ type Stats struct {
 // New makes a cleaner that begins with its first step.
 func New(cfg Config) *Cleaner { return &Cleaner{cfg: cfg, tokensAt: cfg.Clock.Now()} }
 
-// Stats returns the current figures.
+// Stats returns the current statistics.
 func (c *Cleaner) Stats() Stats {
 	s := &c.stats
 	return Stats{

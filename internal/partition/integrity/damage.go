@@ -7,18 +7,18 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
-// Damage is a segment with damage, and its offsets [From, To). Its sound blocks stay readable.
+// Damage describes a corrupt segment, and its offsets [From, To). Its intact blocks stay readable.
 type Damage struct {
 	From, To int64
 	// Diverged says that the records are intact, but not the ones that the other replicas hold.
 	// Then the offsets are those of the whole log, of which nothing is served.
 	Diverged bool
 	File     string
-	Byte     int64 // where the first damage was found
+	Byte     int64 // where the first corruption was found
 	Reason   string
 }
 
-// damageOf describes the cause of damage to the offsets [from, to).
+// damageOf describes the cause of corruption of the offsets [from, to).
 func damageOf(from, to int64, cause *segment.DamageError) Damage {
 	d := Damage{From: from, To: to, File: cause.File, Byte: cause.Offset, Reason: cause.Reason}
 	if cause.Err != nil {
@@ -27,7 +27,7 @@ func damageOf(from, to int64, cause *segment.DamageError) Damage {
 	return d
 }
 
-// DamageError says that records can't be read because they are damaged here. It matches
+// DamageError says that records can't be read because they are corrupt here. It matches
 // store.ErrStorage and store.ErrDamaged.
 type DamageError struct {
 	Topic     string

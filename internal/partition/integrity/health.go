@@ -12,38 +12,39 @@ import (
 // maxOffset is above all offsets.
 const maxOffset = int64(1) << 62
 
-// Health tells Raft, clients and the operator about the damage that a partition's log has flagged.
-// The log alone decides what is damaged. Health is safe for concurrent use, and its lock is never
-// held across I/O.
+// Health tells Raft, clients and the operator about the corruption that a partition's log has
+// flagged. The log alone decides what is corrupt. Health is safe for concurrent use, and its lock
+// is never held across I/O.
 type Health struct {
 	cfg      *Config
-	unfit    atomic.Bool // damage is not empty
+	unfit    atomic.Bool // the field damage is not empty
 	diverged atomic.Bool
 
 	mu      sync.Mutex
 	log     *segment.Log // the one in use
 	damage  []Damage     // as of the last Update
-	changes int          // of damage
+	changes int          // how often the field damage has changed
 }
 
 // NewHealth returns the health of a partition whose log is not open yet.
 func NewHealth(cfg *Config) *Health { return &Health{cfg: cfg} }
 
-// Unfit says that some records are damaged, which keeps this replica from leading and from serving
-// as a follower.
+// Ineligible says that some records are corrupt, which keeps this replica from leading and from
+// serving as a follower.
 func (h *Health) Unfit() bool { return h.unfit.Load() }
 
 // Diverged says that some records differ from those of the other replicas, so that nothing is
 // served from here.
 func (h *Health) Diverged() bool { return h.diverged.Load() }
 
-// Damage returns the known damage of this replica, ascending.
+// Damage returns the known corruption of this replica, ascending.
 func (h *Health) Damage() []Damage {
 	list, _ := h.current()
 	return slices.Clone(list)
 }
 
-// current returns the known damage, which the caller must not change, and how often it has changed.
+// current returns the known corruption, which the caller must not change, and how often it has
+// changed.
 func (h *Health) current() (list []Damage, changes int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -106,12 +107,12 @@ func (h *Health) update() (changed bool) {
 	for _, d := range list {
 		if !known[d.File] {
 			h.cfg.Node.Found.Add(1)
-			h.cfg.Logger.Error("records are damaged on this node: they are not served from here, and fetched again from another replica",
+			h.cfg.Logger.Error("records are corrupt on this node: refetching them from another replica instead of serving them",
 				"from", d.From, "to", d.To, "file", d.File, "byte", d.Byte, "reason", d.Reason, "diverged", d.Diverged)
 		}
 	}
 	if len(list) == 0 {
-		h.cfg.Logger.Info("all records of this replica are sound again")
+		h.cfg.Logger.Info("all records of this replica are intact again")
 	}
 	h.damage, h.changes = list, h.changes+1
 	h.diverged.Store(len(list) > 0 && list[0].Diverged)
@@ -120,13 +121,13 @@ func (h *Health) update() (changed bool) {
 	return true
 }
 
-// flagged returns the log's damage. mu is held.
+// flagged returns the log's corruption. mu is held.
 func (h *Health) flagged() (list []Damage) {
 	if h.log == nil {
 		return nil
 	}
 	if st := h.log.State(); st.Diverged && h.Diverged() {
-		return h.damage // later appends are no news
+		return h.damage // later appends do not change the report
 	} else if st.Diverged {
 		return []Damage{{From: st.Start, To: st.End, Diverged: true, File: h.cfg.Store.Dir(), Reason: "the records are not those of the group's other replicas"}}
 	}
@@ -166,8 +167,8 @@ func (h *Health) Read(q segment.Request) (b []byte, next int64, err error) {
 	return b, next, h.Explain(err)
 }
 
-// Explain returns a *DamageError if a read of the log has met damage, and else err. The replica is
-// unfit by then.
+// Explain returns a *DamageError if a read of the log has met corruption, and else err. The replica
+// is ineligible by then.
 func (h *Health) Explain(err error) error {
 	cause, ok := errors.AsType[*segment.DamageError](err)
 	if !ok {

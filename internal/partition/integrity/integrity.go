@@ -1,14 +1,14 @@
-// Package integrity knows which of a partition's records are damaged on this node, keeps them from
+// Package integrity tracks which of a partition's records are corrupt on this node, keeps them from
 // being served, and repairs them from other replicas.
 //
-// Damage is found in three ways: a read meets it, a scrubber that reads all segments again and
-// again meets it (Scrub), or replicas find that they hold different records (Prover). The log flags
-// it, Health follows the flags, and Repairer works them off.
+// Corruption is detected in three ways: by a read, by the scrubber that periodically reads all
+// segments (Scrub), or by comparing checksums between replicas (ConsistencyChecker). The log flags
+// the affected segments, Health tracks the flags, and Repairer rebuilds those segments.
 //
-// The raft log is not concerned: votes, terms and entries are in the write-ahead log, and damage
-// there fences the replica. A replica whose records are damaged goes on voting, appending and
-// applying. It serves nothing from a damaged block, and keeps out of the leadership as long as
-// another replica can have it, across restarts too.
+// The Raft log is out of scope: votes, terms and entries are in the write-ahead log, and corruption
+// there fences the replica. A replica with corrupt records continues to vote, append and apply. It
+// serves nothing from a corrupt block, and does not lead as long as another replica can, even after
+// a restart.
 package integrity
 
 import (
@@ -31,7 +31,7 @@ type Partition interface {
 	// LogStart and HighWatermark bound the offsets that clients may read from this replica's files.
 	LogStart() int64
 	HighWatermark() int64
-	// SavedIndex returns the raft index with which a restart begins at the least.
+	// SavedIndex returns the lowest raft index from which a restart can begin.
 	SavedIndex() uint64
 	// SaveDurably asks for a checkpoint that raises SavedIndex to the applied index.
 	SaveDurably()
@@ -65,9 +65,9 @@ type Replica interface {
 	ID() uint64
 	// MemberIDs returns the replicas in Raft's own configuration. Peers follows the metadata.
 	MemberIDs() []uint64
-	// SetUnfit keeps the replica out of the leadership, or lets it back.
+	// SetIneligible sets whether the replica is ineligible to lead.
 	SetUnfit(unfit bool)
-	// StepDown ends this replica's leadership, if it leads and an undamaged one could.
+	// StepDown ends this replica's leadership, if it leads and an intact one could.
 	StepDown()
 }
 
@@ -77,7 +77,7 @@ type Step uint8
 const (
 	// Repair is Repairer.Step.
 	Repair Step = iota
-	// Prove is Prover.Step.
+	// Prove is ConsistencyChecker.Step.
 	Prove
 	// Flush gives the write-ahead log a checkpoint with the present manifest.
 	Flush
@@ -99,7 +99,7 @@ type Node struct {
 	// Found counts the segments that were flagged, Repaired those that were written again, and
 	// Fetched the bytes that other replicas sent for that.
 	Found, Repaired, Fetched atomic.Int64
-	// Compared counts comparisons of sums between replicas, and Unequal those that differed.
+	// Compared counts comparisons of checksums between replicas, and Unequal those that differed.
 	Compared, Unequal atomic.Int64
 }
 

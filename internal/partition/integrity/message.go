@@ -8,44 +8,45 @@ import (
 )
 
 // ErrMalformed matches messages that a replica does not accept from another.
-var ErrMalformed = errors.New("partition: malformed proof message")
+var ErrMalformed = errors.New("partition: malformed consistency check message")
 
 // Kind is the type of a message.
 type Kind uint8
 
 const (
-	// LeaderPoints: the leader's applied sums at some raft indexes.
+	// LeaderPoints: the leader's applied checksums at some raft indexes.
 	LeaderPoints Kind = iota + 1
-	// PointDiffers: a follower's applied sum differs from the leader's; Sum is the difference.
+	// PointDiffers: a follower's applied checksum differs from the leader's; Sum is the difference.
 	PointDiffers
-	// CompareRange: the leader's sum of its records of [From, To). The follower answers with its
-	// own.
+	// CompareRange: the leader's checksum of its records of [From, To). The follower answers with
+	// its own.
 	CompareRange
-	// RangeSum: a follower's sum of its records of [From, To).
+	// RangeChecksum: a follower's checksum of its records of [From, To).
 	RangeSum
-	// RangeDiffers: the leader's verdict that the follower's records of [From, To) are not those of
-	// the Raft group.
+	// RangeDiffers: the leader has determined that the follower's records in [From, To) differ from
+	// those of the Raft group.
 	RangeDiffers
-	// AdoptSum: the follower's records are right, but its running sum is not. Sum is the
+	// AdoptChecksum: the follower's records are right, but its running checksum is not. Sum is the
 	// difference.
 	AdoptSum
 	// AskCleaned: the leader asks up to which offset a replica has compacted. From is the offset up
 	// to which all replicas have, To the number of the round, and Sum the leader's term. The
 	// index of its one point is the leader's multiraft.Status.ConfIndex.
 	AskCleaned
-	// CleanedTo answers AskCleaned: From is the offset; see Cleaned. The sum of its one point is
-	// answered.since.
+	// CleanedTo answers AskCleaned: From is the offset; see Cleaned. The checksum of its one point
+	// is answered.since.
 	CleanedTo
 	// WantCleaned: a follower wants the leader to send AskCleaned.
 	WantCleaned
 )
 
-// Message is a message between replicas about the sums of their records. Big endian: uint8 version,
-// kind, number of points, and 1 if the sum can't be told; int64 from, int64 to, uint64 sum; for
-// each point uint64 index, int64 end, uint64 sum, int64 origin; uint32 CRC-32C of the bytes before.
+// Message is a message between replicas about the checksums of their records. Big endian: uint8
+// version, kind, number of points, and 1 if the checksum can't be computed; int64 from, int64 to,
+// uint64 checksum; for each point uint64 index, int64 end, uint64 checksum, int64 origin; uint32
+// CRC-32C of the bytes before.
 type Message struct {
 	Kind     Kind
-	Unable   bool // with RangeSum: the sum can't be told
+	Unable   bool // with RangeChecksum: the checksum can't be computed
 	From, To int64
 	Sum      uint64
 	Points   []Point

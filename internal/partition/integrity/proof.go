@@ -12,23 +12,24 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
-// maxQuestions is how many ranges a follower keeps until it has read the records.
+// maxQuestions is how many of the leader's checksum requests a follower queues.
 const maxQuestions = 2 * maxStretches
 
-// Prover compares a partition's replicas while they run. The leader leads both comparisons:
+// ConsistencyChecker compares a partition's replicas while they run. The leader leads both
+// comparisons:
 //
-//   - The applied batches. Each replica adds up record.Sum of every batch that it applies; the sum
-//     is in checkpoints and snapshots. Now and then the leader tells the followers its sums at some
-//     recent raft indexes, and they compare them with their own (Point).
+//   - The applied batches. Each replica adds up record.Sum of every batch that it applies; the
+//     checksum is in checkpoints and snapshots. Now and then the leader tells the followers its
+//     checksums at some recent raft indexes, and they compare them with their own (Point).
 //   - The batches on disk. As the leader's scrubber reads its segments, the leader tells the
-//     followers the sum of each stretch that was read. They read the same offsets, and answer with
-//     theirs (stretch). Compacted records are left out: replicas agree on the records that survive
-//     compaction, not on the bytes.
+//     followers the checksum of each range that was read. They read the same offsets, and answer
+//     with theirs (rangeCheck). Compacted records are left out: replicas agree on the records that
+//     survive compaction, not on the bytes.
 //
-// Where applied sums differ, the leader compares stretches of the log until it knows which offsets
-// differ (search). A majority of all replicas, learners included, decides which one is wrong. Of
-// two replicas the leader is believed, and an error is logged. Without a majority nothing is
-// decided, and the next pass compares again.
+// Where applied checksums differ, the leader compares ranges of the log until it knows which
+// offsets differ (search). A majority of all replicas, learners included, decides which one is
+// wrong. With only two replicas the leader wins, and an error is logged. Without a majority nothing
+// is decided, and the next pass compares again.
 type Prover struct {
 	cfg     *Config
 	health  *Health
@@ -45,9 +46,9 @@ type Prover struct {
 	expecting []Point   // a leader's points at indexes that this follower has yet to apply
 	expectsOf uint64    // that leader's term
 	questions []request // a leader's ranges that are to be read
-	adopt     *Message  // a leader's correction of the running sum
+	adopt     *Message  // a leader's correction of the running checksum
 	stretches []stretch
-	waiting   []scrubbedRange // for a place in stretches
+	waiting   []scrubbedRange // queued until rangeChecks has a free slot
 	search    *search
 
 	unexplained map[int32]unexplained // by node
@@ -58,14 +59,14 @@ type request struct {
 	from multiraft.Peer
 }
 
-// NewProver returns a prover, which reports damage to health.
+// NewConsistencyChecker returns a checker that reports divergence to health.
 func NewProver(cfg *Config, health *Health) *Prover {
 	return &Prover{cfg: cfg, health: health, Cleaned: Cleaned{cfg: cfg, health: health}}
 }
 
-// TellFollowers has the next step tell the followers the applied sums, and says whether any entry
-// was applied since the last time. It takes no lock: the manager calls it with its own held, which
-// others take while they hold the prover's.
+// TellFollowers has the next step tell the followers the applied checksums, and says whether any
+// entry was applied since the last time. It takes no lock: the manager calls it with its own held,
+// which others take while they hold the checker's.
 func (x *Prover) TellFollowers() bool {
 	if !x.applied.Swap(false) {
 		return false
@@ -106,15 +107,16 @@ func (x *Prover) compareExpected(at Point) {
 // compare is a follower's comparison of the leader's point with its own. mu is held, and the
 // applied state may be locked.
 func (x *Prover) compare(leaders, own Point) {
-	// Sums that were counted from different origins can't be compared. The search that the leader
-	// starts then compares the records themselves, and has this replica take over the leader's sum.
+	// Checksums that were counted from different origins can't be compared. The search that the
+	// leader starts then compares the records themselves, and has this replica take over the
+	// leader's checksum.
 	if leaders.Origin == own.Origin {
 		x.cfg.Node.Compared.Add(1)
 		if leaders.Sum == own.Sum {
 			return
 		}
 		x.cfg.Node.Unequal.Add(1)
-		x.cfg.Logger.Error("what was applied here is not what the leader applied; the leader looks for the difference", "index", own.Index, "end", own.End)
+		x.cfg.Logger.Error("checksum of applied batches differs from the leader's; the leader will compare the records", "index", own.Index, "end", own.End)
 	}
 	x.cfg.tellLeader(Message{Kind: PointDiffers, From: leaders.Origin, To: own.End, Sum: leaders.Sum - own.Sum})
 }
@@ -151,7 +153,7 @@ func (x *Prover) tellAll(m Message) (told []uint64) {
 func (x *Prover) Receive(body []byte, from multiraft.Peer) {
 	m, err := DecodeMessage(body)
 	if err != nil {
-		x.cfg.Logger.Warn("proof dropped", "from", from.Node, "error", err)
+		x.cfg.Logger.Warn("dropping a malformed consistency check message", "from", from.Node, "error", err)
 		return
 	}
 	leads, r := x.cfg.Partition.Leading() != 0, x.cfg.Partition.Raft()
@@ -220,8 +222,8 @@ func (x *Prover) takePoints(points []Point) {
 	x.cfg.Partition.Schedule(Prove, 0)
 }
 
-// Step does one piece: it answers a question, tells the followers the applied sums, or moves a
-// search on. It says whether it can go on at once.
+// Step does one unit of work: it responds to a checksum request, sends the applied checksums to the
+// followers, or advances a search. It reports whether more work is ready.
 func (x *Prover) Step() (more bool) {
 	now := x.cfg.Node.Clock.Now()
 	x.adoptSum()
@@ -258,8 +260,8 @@ func (x *Prover) Step() (more bool) {
 	return more
 }
 
-// answer reads the records that a leader asks for, and sends it their sum. It can't tell the sum if
-// a record is unreadable, or if compaction may have changed the range here.
+// answer reads the records that a leader asks for, and sends it their checksum. It can't compute
+// the checksum if a record is unreadable, or if compaction may have changed the range here.
 func (x *Prover) answer(q *request) {
 	sum, to, err := x.sumOnDisk(q.m.From, q.m.To, maxOffset)
 	if errors.Is(err, errOtherEnd) { // the leader's last batch ends there, so the records differ
@@ -275,8 +277,8 @@ var (
 	errOtherEnd = errors.New("partition: no batch ends where the range does")
 )
 
-// sumOnDisk adds up the sums of the batches of [from, to), about most bytes of them. next is the
-// offset up to which it got. Damage is reported, and an error.
+// checksumOnDisk adds up the checksums of the batches of [from, to), about most bytes of them. next
+// is the offset up to which it got. Corruption is reported, and returned as an error.
 func (x *Prover) sumOnDisk(from, to, most int64) (sum uint64, next int64, err error) {
 	next = from
 	if to > x.cfg.Partition.HighWatermark() || from < x.cfg.Partition.LogStart() {
@@ -336,8 +338,8 @@ func (x *Prover) tellPoints(at Point) {
 	x.tellAll(m)
 }
 
-// adoptSum corrects the running sum, after the leader has found this replica's records equal to its
-// own.
+// adoptChecksum corrects the running checksum, after the leader has found this replica's records
+// equal to its own.
 func (x *Prover) adoptSum() {
 	var m *Message
 	x.cfg.Partition.Applied(func(at *Point) {
@@ -355,7 +357,7 @@ func (x *Prover) adoptSum() {
 	if m == nil {
 		return
 	}
-	x.cfg.Logger.Warn("the running sum of what was applied was wrong here, the records are not", "by", m.Sum)
+	x.cfg.Logger.Warn("corrected the running checksum of applied batches; the records are intact", "by", m.Sum)
 	x.cfg.Partition.MarkDirty()
 }
 
@@ -370,7 +372,7 @@ func (x *Prover) Scrubbed(out *segment.Scrubbed) {
 	if read.from >= read.to {
 		return
 	}
-	if read.from > out.From || out.Damage != nil { // the sum is not that of the range
+	if read.from > out.From || out.Damage != nil { // the checksum is not that of the range
 		var err error
 		if read.sum, _, err = x.sumOnDisk(read.from, read.to, maxOffset); err != nil || read.from < x.compactedBelow() {
 			return

@@ -13,8 +13,8 @@ import (
 // ranges. The pass goes on with a later step.
 var ErrAhead = errors.New("partition: the scrubber is ahead of the followers")
 
-// Scrub is one pass over a partition's records on disk. It reports the damage that it finds, and
-// has replicas compare the ranges that it reads.
+// Scrub is one pass over a partition's records on disk. It reports the corruption that it finds,
+// and has replicas compare the ranges that it reads.
 type Scrub struct {
 	cfg    *Config
 	health *Health
@@ -32,8 +32,8 @@ func NewScrub(health *Health, prover *Prover) *Scrub {
 
 // Step reads about most bytes. If the partition is closed, the pass is done. So it is after a full
 // copy, whose batches were checked as they came: one may follow another faster than they are read.
-// After an error the pass goes on with the next segment, so that one bad file hides no damage in
-// later ones. The pass's last step returns its first error.
+// After an error the pass goes on with the next segment, so that one bad file hides no corruption
+// in later ones. The pass's last step returns its first error.
 func (s *Scrub) Step(most int64) (out segment.Scrubbed, err error) {
 	if s.prover.crowded() {
 		return out, ErrAhead

@@ -9,26 +9,26 @@ import (
 )
 
 const (
-	// maxStretches is how many ranges a leader has compared at a time.
+	// maxRangeChecks is how many ranges a leader compares concurrently.
 	maxStretches = 8
-	// stretchLife is how long it waits for the answers about one.
+	// rangeCheckTimeout is how long it waits for the responses about one range.
 	stretchLife = 10 * time.Second
-	// stretchBytes is how much a search reads of its own segments for one comparison.
+	// rangeCheckBytes is how much a search reads of its own segments for one comparison.
 	stretchBytes = 256 << 10
 	// maxWaiting is how many scrubbed ranges may wait for their comparison.
 	maxWaiting = 256
-	// scrubPatience is how long the scrubber then waits for an answer. After that it reads on, and
-	// the ranges that do not fit into the queue are left to the next pass.
+	// scrubWaitTimeout is how long the scrubber then waits for an answer. After that it reads on,
+	// and the ranges that do not fit into the queue are left to the next pass.
 	scrubPatience = 2 * time.Second
 	// maxSearchPause is the longest time between two searches for the same difference.
 	maxSearchPause = time.Hour
 )
 
-// stretch is a range of offsets for which a leader gathers the followers' sums.
+// rangeCheck is an offset range for which a leader collects the followers' checksums.
 type stretch struct {
 	from, to int64
 	sum      uint64            // the leader's
-	answers  map[uint64]uint64 // sums by replica id
+	answers  map[uint64]uint64 // checksums by replica id
 	awaited  []uint64          // replicas that were asked, and have yet to answer
 	others   []uint64          // otherReplicas when they were asked
 	expires  time.Time
@@ -42,19 +42,19 @@ type scrubbedRange struct {
 }
 
 // search is a leader's search for the records that differ, after a follower has reported a
-// different sum of the applied batches.
+// different checksum of the applied batches.
 type search struct {
-	replica multiraft.Peer // whose sum differs
+	replica multiraft.Peer // whose checksum differs
 	next    int64          // first offset that has not been compared
 	to      int64
-	origin  int64  // of the leader's sum
-	lacks   uint64 // the leader's sum minus the follower's
-	unequal int    // stretches that differed
+	origin  int64  // of the leader's checksum
+	lacks   uint64 // the leader's checksum minus the follower's
+	unequal int    // ranges that differed
 	unsure  bool   // some could not be compared
 }
 
-// unexplained is a difference of sums for which searches have found no cause, but could not compare
-// all records. The follower keeps reporting it.
+// unexplained is a difference of checksums for which searches have found no cause, but could not
+// compare all records. The follower keeps reporting it.
 type unexplained struct {
 	lacks        uint64    // as in search
 	since, retry time.Time // the end of the first search, and the earliest start of the next
@@ -86,8 +86,8 @@ func (x *Prover) putOffSearch(q *search) {
 	x.unexplained[q.replica.Node] = u
 }
 
-// compareStretch asks the followers for their sum of a range that this leader has just read. It
-// returns false if too many are under way. mu is held.
+// startRangeCheck asks the followers for their checksum of a range that this leader has just read.
+// It returns false if too many are under way. mu is held.
 func (x *Prover) compareStretch(from, to int64, sum uint64, now time.Time) bool {
 	if len(x.stretches) >= maxStretches {
 		return false
@@ -126,7 +126,7 @@ func (x *Prover) addWaiting(r scrubbedRange) {
 	}
 }
 
-// compareWaiting has as many waiting ranges compared as there are free places. mu is held.
+// compareWaiting starts comparing queued ranges until maxRangeChecks is reached. mu is held.
 func (x *Prover) compareWaiting(now time.Time) {
 	for i, r := range x.waiting {
 		if !x.compareStretch(r.from, r.to, r.sum, now) {
@@ -137,7 +137,7 @@ func (x *Prover) compareWaiting(now time.Time) {
 	x.waiting = nil
 }
 
-// crowded says whether the queue of ranges is full, although the followers are answering.
+// backlogged reports whether the queue of ranges is full, although the followers are responding.
 func (x *Prover) crowded() bool {
 	if x.cfg.Partition.Leading() == 0 {
 		return false
@@ -145,12 +145,12 @@ func (x *Prover) crowded() bool {
 	now := x.cfg.Node.Clock.Now()
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.compareWaiting(now) // if ranges are left, all places are taken
+	x.compareWaiting(now) // if ranges are left, rangeChecks is full
 	return len(x.waiting) == maxWaiting && x.stretches[0].expires.Sub(now) > stretchLife-scrubPatience
 }
 
-// takeSum notes a follower's sum, and judges the stretch once all have answered. A follower answers
-// twice if the scrubber and a search ask for the same range. mu is held.
+// takeChecksum records a follower's checksum, and evaluates the range once all have responded. A
+// follower responds twice if the scrubber and a search ask for the same range. mu is held.
 func (x *Prover) takeSum(m Message, from multiraft.Peer) {
 	i := slices.IndexFunc(x.stretches, func(s stretch) bool {
 		return s.from == m.From && s.to == m.To && slices.Contains(s.awaited, from.Replica)
@@ -179,7 +179,7 @@ func (x *Prover) expireStretches(now time.Time) {
 	}
 }
 
-// endStretch takes stretch i off the list and draws the conclusions from its answers. mu is held.
+// endRangeCheck takes range i off the list and draws the conclusions from its answers. mu is held.
 func (x *Prover) endStretch(i int) {
 	s := x.stretches[i]
 	x.stretches = slices.Delete(x.stretches, i, i+1)
@@ -205,9 +205,9 @@ func (x *Prover) endStretch(i int) {
 	}
 }
 
-// judge decides which replicas hold the wrong records of a stretch whose sums differ: those whose
-// sum is not the one on which a majority of all replicas, learners included, agrees. Of two
-// replicas the leader is believed.
+// resolveMismatch decides which replicas have diverged in a range whose checksums differ: those
+// that disagree with a majority of all replicas, learners included. With only two replicas, the
+// leader wins.
 func (x *Prover) judge(s *stretch, replicas int) {
 	majority, onlyTwo := replicas/2+1, replicas == 2
 	votes, outvoted := map[uint64]int{s.sum: 1}, false
@@ -228,20 +228,22 @@ func (x *Prover) judge(s *stretch, replicas int) {
 			}
 		}
 	case outvoted:
-		x.cfg.Logger.Error("this leader's records differ from what the other replicas agree on: it gives up the leadership and fetches them again", "from", s.from, "to", s.to)
+		x.cfg.Logger.Error("this leader's records differ from what the other replicas agree on: "+
+			"it gives up the leadership and fetches them again", "from", s.from, "to", s.to)
 		x.reportDiverged(s.to)
 	default:
-		x.cfg.Logger.Error("replicas differ, and no majority of them agrees: asked again with the next pass", "from", s.from, "to", s.to, "answers", len(s.answers))
+		x.cfg.Logger.Error("replicas differ, and no majority of them agrees: comparing them again in the next scrub pass",
+			"from", s.from, "to", s.to, "answers", len(s.answers))
 	}
 }
 
-// advanceSearch has the next stretch of the search under way compared, and says whether to go on at
+// advanceSearch has the next range of the search under way compared, and says whether to go on at
 // once:
 //
 //  1. If everything was compared and answered, end the search.
 //  2. Skip the range that this replica has compacted: no two replicas hold the same bytes there.
-//  3. Read the next stretch, without a lock.
-//  4. Ask the followers for their sums of it.
+//  3. Read the next range, without a lock.
+//  4. Ask the followers for their checksums of it.
 func (x *Prover) advanceSearch(now time.Time) (more bool) {
 	q := x.currentSearch()
 	if q == nil {
@@ -261,18 +263,18 @@ func (x *Prover) advanceSearch(now time.Time) (more bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if err != nil || next <= q.next {
-		x.cfg.Logger.Warn("the search for a difference ends early", "offset", q.next, "error", err)
+		x.cfg.Logger.Warn("aborting the search for diverged records", "offset", q.next, "error", err)
 		x.search = nil
 		x.putOffSearch(q)
 		return false
 	}
 	if x.compareStretch(q.next, next, sum, now) {
 		q.next = next
-	} // else the scrubber's stretches have filled the list in the meantime, and this one is tried again
+	} // else the scrubber's ranges have filled the list in the meantime, and this one is tried again
 	return true
 }
 
-// currentSearch returns the search under way if it has a stretch to compare now, and ends it if all
+// currentSearch returns the search under way if it has a range to compare now, and ends it if all
 // of them were compared.
 func (x *Prover) currentSearch() *search {
 	x.mu.Lock()
@@ -292,7 +294,7 @@ func (x *Prover) currentSearch() *search {
 	case q.unsure:
 		x.putOffSearch(q)
 	default:
-		x.cfg.Logger.Warn("a follower's records are equal to the leader's, its running sum is not: it takes the leader's", "node", q.replica.Node)
+		x.cfg.Logger.Warn("a follower's records match the leader's, but its running checksum does not: correcting the checksum", "node", q.replica.Node)
 		adopt := Message{Kind: AdoptSum, From: q.origin, To: q.origin, Sum: q.lacks}
 		q.replica.Send(transport.KindProof, adopt.Encode())
 	}

@@ -1,6 +1,6 @@
-// Package producers is a partition's state of its idempotent and transactional producers (KIP-98):
-// their epochs, their last batches, and their transactions. It does no I/O, reads no clock, and
-// takes no lock.
+// Package producers holds a partition's producer state for idempotence and transactions (KIP-98):
+// each producer's epoch, last batches and transactions. It does no I/O, reads no clock, and takes
+// no lock.
 //
 // A Table holds the applied state. Every replica feeds it the same batches and markers (Observe,
 // ObserveMarker) and the same expiries (Expire). Producers that have been quiet for a while move

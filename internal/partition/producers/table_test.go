@@ -195,7 +195,8 @@ func TestProducerTableAgainstAModel(t *testing.T) {
 					if !q.txn.open && r.IntN(50) > 0 {
 						continue
 					}
-					m := record.Marker{ProducerID: id, ProducerEpoch: q.epoch + int16(r.IntN(2)), Number: max(q.txn.ended, 0) + r.Int64N(3), CoordinatorEpoch: int32(r.IntN(9))}
+					m := record.Marker{ProducerID: id, ProducerEpoch: q.epoch + int16(r.IntN(2)),
+						Number: max(q.txn.ended, 0) + r.Int64N(3), CoordinatorEpoch: int32(r.IntN(9))}
 					h := record.Header{ProducerID: id, BaseOffset: base, MaxTimestamp: 1_700_000_000_000 + base}
 					want.end(&m, &h, index)
 					table.ObserveMarker(&m, &h, index)

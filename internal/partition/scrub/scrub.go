@@ -1,6 +1,6 @@
-// Package scrub reads everything on a node's disk, the write-ahead log and the segments of all
-// partitions, over and over at a bounded rate. So damage is found while other replicas still have
-// the damaged records.
+// Package scrub periodically reads and verifies a node's write-ahead log and the segments of all
+// partitions, at a limited rate. It detects corruption while other replicas still have intact
+// copies.
 package scrub
 
 import (
@@ -42,7 +42,7 @@ type Config struct {
 	Interval func() time.Duration
 	// Busy says that the disk is needed for something more urgent. May be nil.
 	Busy func() bool
-	// OnLog takes reports of damage to the write-ahead log.
+	// OnLog takes reports of corruption of the write-ahead log.
 	OnLog func(wal.Hit)
 }
 
@@ -50,8 +50,8 @@ type Config struct {
 // may be called at any time.
 type Scrubber struct {
 	cfg Config
-	// first says with which partition the passes begin, as a part of their number. It differs with
-	// each start, because a node may be restarted more often than a pass ends.
+	// first selects the partition at which passes begin, as a fraction of the partition count. It
+	// differs with each start, because a node may be restarted more often than a pass completes.
 	first float64
 
 	// The rate's token bucket: how many bytes may be read, as of a time.
@@ -73,7 +73,7 @@ type Scrubber struct {
 type Stats struct {
 	Bytes    int64 // since start
 	Passes   int64 // completed
-	LogHits  int64 // places in the write-ahead log found damaged
+	LogHits  int64 // places in the write-ahead log found corrupt
 	Pass     int64 // bytes read in the pass under way
 	Size     int64 // bytes that this pass has to read, approximately
 	LastPass int64 // when the last pass was completed, in Unix seconds; 0: none was
@@ -85,7 +85,7 @@ func New(cfg Config) *Scrubber {
 	return &Scrubber{cfg: cfg, tokensAt: now, first: rand.New(rand.NewPCG(uint64(now.UnixNano()), 0)).Float64()}
 }
 
-// Stats returns the current figures.
+// Stats returns the current statistics.
 func (s *Scrubber) Stats() Stats {
 	return Stats{Bytes: s.bytes.Load(), Passes: s.passes.Load(), LogHits: s.logHits.Load(), Pass: s.pass.Load(), Size: s.size.Load(), LastPass: s.lastPass.Load()}
 }

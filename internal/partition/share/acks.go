@@ -16,13 +16,15 @@ const (
 	Renew // KIP-1222
 )
 
-// Ack acknowledges the offsets from First to Last, with one type or with one for each.
+// Ack acknowledges the offsets from First to Last. Types has one type for all of them, or one per
+// offset.
 type Ack struct {
 	First, Last int64
 	Types       []int8
 }
 
-// CheckAcks returns ErrMalformed unless the acks ascend, and have types up to highest.
+// CheckAcks returns ErrMalformed unless the offsets ascend and no acknowledgement type exceeds
+// highest.
 func CheckAcks(acks []Ack, highest int8) error {
 	last := int64(-1)
 	for _, a := range acks {
@@ -42,8 +44,8 @@ func CheckAcks(acks []Ack, highest int8) error {
 // Tally counts records by the type of their acknowledgement.
 type Tally [Renew + 1]int64
 
-// Acknowledge carries out all acks, which have passed CheckAcks, and adds them to tally. With
-// ErrNotLocked it carries out none. Acks below the start succeed.
+// Acknowledge applies acks, which must have passed CheckAcks, and adds them to tally. If it returns
+// ErrNotLocked, it has applied none. Acks below the group's start offset succeed.
 func (q *Queue) Acknowledge(member string, via int64, acks []Ack, now time.Duration, tally *Tally) error {
 	var held []run[int8]
 	for _, a := range acks {
@@ -63,7 +65,7 @@ func (q *Queue) Acknowledge(member string, via int64, acks []Ack, now time.Durat
 		if tally[r.v] += r.end - r.first; r.v == Renew {
 			h, _ := q.holds.at(r.first)
 			h.until = now + q.Settings.LockDuration
-			if via != AnySession && !q.Settings.Ordered { // Relock goes by the session that has delivered it.
+			if via != AnySession && !q.Settings.Ordered { // Relock needs the session that delivered the record.
 				h.via = via
 			}
 			q.setHold(r.first, r.end, h)
@@ -88,7 +90,7 @@ func (q *Queue) LockedBy(member string, acks []Ack) bool {
 	return true
 }
 
-// appendTypes appends the types of the offsets from first to below end.
+// appendTypes appends the types of the offsets in [first, end).
 func (a *Ack) appendTypes(to []run[int8], first, end int64) []run[int8] {
 	if len(a.Types) == 1 {
 		return append(to, run[int8]{first, end, a.Types[0]})

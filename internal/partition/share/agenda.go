@@ -6,41 +6,43 @@ import (
 	"slices"
 )
 
-// agenda lists the unfinished jobs that the leader has read ahead for a group with an order or a
-// delivery delay. It follows from the log and the State, so every leader comes to the same order.
+// deliverySchedule lists the unfinished jobs (records) that the leader has read ahead for a group
+// with ordered or delayed delivery. It is derived from the log and the State, so every leader
+// arrives at the same order.
 type agenda struct {
-	read int64 // it has all unfinished jobs below this offset
-	// jobs ascend. Finished ones stay until they are a quarter of all.
+	read int64 // all unfinished jobs below this offset have been added
+	// jobs is sorted by offset. Finished jobs stay until they make up a quarter of it.
 	jobs     []job
 	finished int
 	newest   map[uint64]int64 // the offset of each key's last job
-	times    dueTimes         // of the jobs that are early
+	times    dueTimes         // the due times of the jobs that are not due yet
 	waiting  Waiting
-	// ready is called when a job has ceased to wait.
+	// ready is called when a job no longer waits for its due time or its key.
 	ready func(*job)
 
-	trimmed    int64 // the log start that it knows
+	trimmed    int64 // the latest log start offset that was seen
 	compacted  int64 // compaction may have removed some of its jobs below this offset
-	reading    bool  // a fetch reads on
+	reading    bool  // a fetch is reading ahead
 	unreadable int64 // the offset of a record that can't be decoded, or none
 	lastTime   int64 // the timestamp of the job that was added last
-	charged    int64 // bytes of the Budget
+	charged    int64 // bytes charged to the Budget
 }
 
-// Waiting counts the jobs that wait for their time, and the others that wait for an earlier job
-// with their key.
+// Waiting counts the jobs that are not due yet (Time), and the due jobs that wait for an earlier
+// job with the same key (Key).
 type Waiting struct{ Time, Key int64 }
 
 // none stands for no offset.
 const none = -1
 
-// job is a record in an agenda. Unfinished jobs with the same key form a chain.
+// job is a record in a delivery schedule. Unfinished jobs with the same key form a doubly linked
+// list.
 type job struct {
 	offset        int64
-	key           uint64 // 0 for a job without an order
-	before, after int64  // the offsets of its neighbours in the chain, or none
-	early         bool   // its time has not come
-	barred        bool   // Queue.barred has it only because it waits
+	key           uint64 // the key's hash; 0 for an unordered job
+	before, after int64  // the offsets of its neighbours in that list, or none
+	early         bool   // it is not due yet
+	barred        bool   // it is in Queue.blocked only because it waits
 	finished      bool
 }
 
@@ -103,7 +105,7 @@ func (a *agenda) setReasons(j *job, early bool, before int64) {
 	}
 }
 
-// advance ends the waits for the times up to now, in ms since 1970.
+// advance marks the jobs as due whose due time is at or before now, in ms since 1970.
 func (a *agenda) advance(now int64) {
 	for len(a.times) > 0 && a.times[0].at <= now {
 		if j := a.find(heap.Pop(&a.times).(dueTime).offset); j != nil {
@@ -112,7 +114,7 @@ func (a *agenda) advance(now int64) {
 	}
 }
 
-// finish removes the jobs from first to below end.
+// finish removes the jobs in [first, end).
 func (a *agenda) finish(first, end int64) {
 	for i, _ := a.search(first); i < len(a.jobs) && a.jobs[i].offset < end; i++ {
 		if j := &a.jobs[i]; !j.finished {
@@ -146,7 +148,7 @@ func (a *agenda) unchain(j *job) {
 func (a *agenda) shrink() {
 	a.jobs = slices.DeleteFunc(a.jobs, func(j job) bool { return j.finished })
 	a.finished = 0
-	if int64(len(a.times)) > a.waiting.Time { // Jobs were deleted before their time.
+	if int64(len(a.times)) > a.waiting.Time { // Jobs were deleted before they were due.
 		a.times = slices.DeleteFunc(a.times, func(t dueTime) bool { return a.find(t.offset) == nil })
 		heap.Init(&a.times)
 	}

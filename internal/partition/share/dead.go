@@ -2,9 +2,9 @@ package share
 
 import "slices"
 
-// Dead returns an operation whose marks are a group's oldest dead records, no more than most. They
-// outlive a reset and the deletion of the group. Once their dead letters are written, the caller
-// commits the operation with the status Done.
+// Dead returns an operation that marks a group's oldest dead (rejected or exhausted) records, up to
+// most of them. Dead records survive a reset and the deletion of the group. Once they are in the
+// dead-letter topic, the caller commits the operation with the status Done.
 func (s *State) Dead(id string, most int64) Op {
 	op := Op{Kind: Settle, Group: id, Marks: deadMarks(s.owed[id], most)}
 	if g := s.groups[id]; g != nil && len(op.Marks) == 0 {
@@ -46,7 +46,8 @@ func (s *State) Waiting() (groups []string, records int64) {
 	return slices.Compact(groups), records
 }
 
-// owe adds the dead records among marks to State.owed, and removes the others from it.
+// updateOrphanedDead adds the dead records among marks to State.orphanedDead, and removes the other
+// marked records from it.
 func (s *State) owe(id string, marks []Mark) {
 	fates := s.owed[id]
 	if fates.runs > 0 {

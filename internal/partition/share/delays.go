@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// maxDelay bounds the time for which a record waits for its next delivery.
+// maxDelay is the longest redelivery delay.
 const maxDelay = time.Hour
 
-// delay keeps the offsets from first to below end barred until their next delivery.
+// delay is a redelivery delay. It keeps the offsets in [first, end) blocked until it ends.
 type delay struct {
 	first, end int64
 	until      time.Duration
-	count      int16 // of their deliveries
+	count      int16 // their delivery count
 }
 
 // delays is a heap with the delay that ends first on top. A delayed record is neither locked nor
@@ -43,15 +43,16 @@ func (s Settings) delayAfter(count int16) time.Duration {
 	return min(d, maxDelay)
 }
 
-// delay lets barred records wait for their next delivery.
+// delay starts the redelivery delay of records, which must be blocked already.
 func (q *Queue) delay(m Mark, now time.Duration) {
 	heap.Push(&q.delays, delay{m.First, m.End, now + q.Settings.delayAfter(m.Count), m.Count})
 	*q.total += delayBytes
 }
 
-// Configure replaces the settings. A new Delay also applies to the records that wait, as if it had
-// been set before their wait began. Only then it walks over the delays. New Rules begin a new
-// agenda. It reports whether records may have become ready.
+// Configure replaces the settings, and reports whether records may have become deliverable. A
+// changed Delay also applies to the records that are already delayed, as if it had been set before
+// their delay began. Only that change iterates over the delays. Changed Rules reset the delivery
+// schedule.
 func (q *Queue) Configure(s Settings, now time.Duration) (rescheduled bool) {
 	old := q.Settings
 	q.Settings = s
@@ -74,7 +75,7 @@ func (q *Queue) Configure(s Settings, now time.Duration) (rescheduled bool) {
 	return true
 }
 
-// endDelays lets the records be delivered that have waited long enough.
+// endDelays unblocks the records whose redelivery delay has ended.
 func (q *Queue) endDelays(now time.Duration) {
 	for len(q.delays) > 0 && q.delays[0].until <= now {
 		d := heap.Pop(&q.delays).(delay)

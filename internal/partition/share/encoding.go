@@ -16,8 +16,8 @@ import (
 //	    first offset less the end of the mark before, number of offsets, uint8 status, count
 //
 // A command is a sequence of operations. A state is one too: a Delete for each deleted group that
-// is remembered, a Settle without a stamp for each group in State.owed, then for each group, by id,
-// a Create with its last stamp and a Settle.
+// is remembered, a Settle without a stamp for each group in State.orphanedDead, then for each
+// group, by id, a Create with its last stamp and a Settle.
 
 var errEncoding = errors.New("share: malformed operation")
 

@@ -1,11 +1,13 @@
 package share
 
-// Finished has the ranges of offsets that a group has done beyond its start, encoded as the marks of
-// an operation. It is empty if there are none. A link copies it, because one job for next month keeps
-// the start from saying anything about weeks of work.
+// Finished holds the offset ranges above a group's start offset that are done, encoded as the marks
+// of an operation. It is empty if there are none. A cluster link copies it because the start offset
+// is not enough: one job that is due next month holds the start offset back while weeks of later
+// jobs finish.
 type Finished []byte
 
-// Finished returns those of a group. It has no dead records, whose letters may not be written yet.
+// Finished returns a group's finished ranges. They exclude dead records, which may not be in the
+// dead-letter topic yet.
 func (s *State) Finished(id string) Finished {
 	var marks []Mark
 	if g := s.groups[id]; g != nil {
@@ -27,7 +29,8 @@ func EncodeFinished(marks []Mark) Finished {
 	return op.Append(nil)
 }
 
-// Below returns the ranges up to an offset. It returns none if f is malformed, which only repeats jobs.
+// Below returns the finished ranges below an offset. It returns none if f is malformed, which only
+// causes redeliveries.
 func (f Finished) Below(end int64) (marks []Mark) {
 	ops, err := DecodeOps(f)
 	if err != nil || len(ops) != 1 {

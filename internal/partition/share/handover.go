@@ -6,16 +6,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 )
 
-// Doubt says that earlier leaders may have locked or delayed records, of which this one knows nothing.
+// UnknownLocks describes the records that earlier leaders may have locked or delayed without this
+// leader's knowledge.
 type Doubt struct {
-	Below int64         // the records have lower offsets
-	Since time.Duration // those leaders had ended by this time
+	Below int64         // the records are below this offset
+	Since time.Duration // the terms of those leaders had ended by this time
 }
 
-// HandoverTime is how long a new leader expects its predecessor's Handover.
+// HandoverTime is how long a new leader waits for its predecessor's Handover.
 const HandoverTime = 500 * time.Millisecond
 
-// doubtLasts returns how long a group gets none of the records that are in doubt.
+// failoverWait returns how long a new leader withholds the records that UnknownLocks describes.
 func (s Settings) doubtLasts() time.Duration {
 	switch {
 	case s.Ordered:
@@ -26,7 +27,8 @@ func (s Settings) doubtLasts() time.Duration {
 	return 0
 }
 
-// SetDoubt holds the records of earlier terms back, as far as the settings need that.
+// SetUnknownLocks withholds the records of earlier terms for as long as the group's settings
+// require.
 func (q *Queue) SetDoubt(d Doubt, now time.Duration) {
 	q.doubt = d
 	q.endDoubt(now)
@@ -40,12 +42,13 @@ func (q *Queue) endDoubt(now time.Duration) {
 	}
 }
 
-// Handover is what a leader tells its successor once its term has ended. Its times count from that
-// moment. It is encoded as signed varints, with durations in nanoseconds:
+// Handover transfers locks and redelivery delays from a leader whose term has ended to its
+// successor. Its times are relative to the end of that term. It is encoded as signed varints, with
+// durations in nanoseconds:
 //
-//	term, the two numbers of the doubt, then for each group:
+//	term, the two numbers of UnknownLocks, then for each group:
 //	    id, the three numbers of its stamp, lock duration, delivery limit, most locks, delay, ordered
-//	    number of holds, then for each: first offset, number of offsets, reason, again, via, member, until
+//	    number of holds, then for each: first offset, number of offsets, reason, relocked, via, member, until
 //	    number of delays, then for each: first offset, number of offsets, until, count
 type Handover struct {
 	Term   uint64
@@ -56,7 +59,8 @@ type Handover struct {
 // GroupHandover has a group's delays, and its locks if it is ordered.
 type GroupHandover struct {
 	Group string
-	// Settings has those that end locks and delays. They count until a member brings the present ones.
+	// Settings has the settings that are needed to expire locks and delays. They apply until a
+	// member's request supplies the current ones.
 	Settings Settings
 
 	begun  Stamp
@@ -64,7 +68,7 @@ type GroupHandover struct {
 	delays []delay
 }
 
-// Add adds what the successor must know of a queue.
+// Add adds the locks and delays of a queue that the next leader needs.
 func (h *Handover) Add(q *Queue, now time.Duration) {
 	g := GroupHandover{Group: q.id, Settings: q.Settings, begun: q.group.begun}
 	for r := range q.holds.all() {
@@ -82,7 +86,7 @@ func (h *Handover) Add(q *Queue, now time.Duration) {
 	}
 }
 
-// Inherit takes over the locks and delays of a handover that has arrived at some time. It passes over
+// Inherit adopts the locks and delays of a handover that was received at the time arrived. It skips
 // records that were finished or delivered meanwhile.
 func (q *Queue) Inherit(g *GroupHandover, arrived time.Duration) {
 	if g.begun != q.group.begun {
@@ -93,7 +97,7 @@ func (q *Queue) Inherit(g *GroupHandover, arrived time.Duration) {
 		for m, ok := q.available(r.first, r.end); ok; m, ok = q.available(m.End, r.end) {
 			if r.v.why == locked {
 				q.setHold(m.First, m.End, r.v)
-			} else if m.Count > 0 { // Its release may have been committed in the last moment.
+			} else if m.Count > 0 { // Its release may have been committed just before the term ended.
 				q.inheritDelay(m, arrived)
 			}
 		}
@@ -143,7 +147,8 @@ func (h *Handover) Encode() []byte {
 	return b
 }
 
-// DecodeHandover decodes the result of Handover.Encode.
+// DecodeHandover decodes the result of Handover.Encode. Its struct literals read their fields in
+// declaration order, which must match the encoding that Handover describes.
 func DecodeHandover(b []byte) (*Handover, error) {
 	r := kbin.Reader{Src: b}
 	duration := func() time.Duration { return time.Duration(r.Varlong()) }

@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// This file connects a Queue with its agenda.
+// This file connects a Queue with its delivery schedule.
 
-// Rules say which of a group's available jobs must wait. A group with any rule has an agenda.
+// Rules configure ordered and delayed delivery. A group with any rule has a delivery schedule.
 type Rules struct {
-	// Ordered lets a job wait until the earlier ones with its key are accepted or dead.
+	// Ordered withholds a job until the earlier jobs with its key are accepted or dead.
 	Ordered bool
-	// Timed lets a job wait until its timestamp is older than After.
+	// Timed withholds a job until its timestamp is older than After.
 	Timed bool
 	After time.Duration
 }
@@ -30,26 +30,26 @@ func (r Rules) dueAt(timestamp int64) int64 {
 }
 
 const (
-	// AgendaJobs is how many unfinished jobs of a partition a leader looks past.
+	// ScheduleJobs is how many unfinished jobs of a partition a leader reads ahead by default.
 	AgendaJobs = 150_000
-	// jobBytes is about what a job costs in an agenda, with a time and a key of its own.
+	// jobBytes estimates the memory of a scheduled job that has a due time and a unique key.
 	jobBytes = 128
 	// maxReading bounds the jobs that are added at once, because the partition is locked meanwhile.
 	maxReading = 8192
 )
 
-// Budget bounds the agendas of a node. It is safe for concurrent use.
+// Budget limits the memory of a node's delivery schedules. It is safe for concurrent use.
 type Budget struct {
-	Bytes int64 // for all agendas
-	Jobs  int64 // for each one
+	Bytes int64 // the limit for all schedules together
+	Jobs  int64 // the limit for each schedule
 	used  atomic.Int64
 }
 
-// Used returns about how many bytes the agendas take.
+// Used returns about how many bytes the delivery schedules take.
 func (b *Budget) Used() int64 { return b.used.Load() }
 
-// capacity returns the number of jobs from which an agenda reads no further. It is never 0, so that
-// other groups can't stop a queue.
+// capacity returns the number of jobs at which a schedule stops reading ahead. It is never 0, so
+// that other groups can't starve a queue.
 func (b *Budget) capacity() int64 {
 	switch used := b.Used(); {
 	case used >= b.Bytes+b.Bytes/2:
@@ -60,7 +60,7 @@ func (b *Budget) capacity() int64 {
 	return b.Jobs
 }
 
-// Job is what an agenda needs to know of a record.
+// Job is what a delivery schedule needs to know of a record.
 type Job struct {
 	offset, timestamp int64
 	key               uint64
@@ -69,7 +69,7 @@ type Job struct {
 // keySeed keeps clients from choosing keys with equal hashes, which would wait for each other.
 var keySeed = maphash.MakeSeed()
 
-// NewJob describes a record. Its timestamp is in ms since 1970, and a nil key gives it no order.
+// NewJob describes a record. Its timestamp is in ms since 1970. A job with a nil key is unordered.
 func NewJob(offset, timestamp int64, key []byte) Job {
 	j := Job{offset: offset, timestamp: timestamp}
 	if key != nil {
@@ -78,7 +78,7 @@ func NewJob(offset, timestamp int64, key []byte) Job {
 	return j
 }
 
-// resetAgenda forgets the agenda, and begins an empty one if the settings need it.
+// resetSchedule discards the delivery schedule, and creates an empty one if the settings need it.
 func (q *Queue) resetAgenda() {
 	if a := q.agenda; a != nil {
 		for i := range a.jobs {
@@ -99,15 +99,15 @@ func (q *Queue) unbar(j *job) {
 	}
 }
 
-// charge tells the Budget the agenda's size.
+// charge updates the Budget with the schedule's current size.
 func (q *Queue) charge() {
 	bytes := q.agenda.size() * jobBytes
 	q.Budget.used.Add(bytes - q.agenda.charged)
 	q.agenda.charged = bytes
 }
 
-// nextJob is next for a group with an agenda. It bars the waiting jobs that it passes, so it looks
-// at each only once.
+// nextJob implements next for a group with a delivery schedule. It adds the waiting jobs that it
+// skips to q.blocked, so that it examines each only once.
 func (q *Queue) nextJob(from, end int64) (Mark, bool) {
 	for {
 		m, ok := q.available(from, min(end, q.agenda.read))
@@ -125,16 +125,18 @@ func (q *Queue) nextJob(from, end int64) (Mark, bool) {
 	}
 }
 
-// Compacted tells the queue that compaction has removed records below an offset. A fetch notices that
-// only once a job is due, and until then the job would hold up its key. So the jobs are read again.
+// Compacted tells the queue that compaction has removed records below an offset. A fetch would
+// notice a removed job only once it is due, and until then the job would block its key. So the
+// schedule is rebuilt.
 func (q *Queue) Compacted(below int64) {
 	if q.Waiting().Time > 0 {
 		q.agenda.compacted = max(q.agenda.compacted, below)
 	}
 }
 
-// rereadsAgenda reports whether it is time for that. A removed job must hold up its key for as long as
-// a member works on it.
+// shouldRebuildSchedule reports whether the rebuild that Compacted requested can happen now. It
+// waits for the locks in the compacted range, because a removed job must block its key for as long
+// as a member processes it.
 func (q *Queue) rereadsAgenda() bool {
 	if q.agenda == nil || q.agenda.compacted == 0 {
 		return false
@@ -147,8 +149,8 @@ func (q *Queue) rereadsAgenda() bool {
 	return true
 }
 
-// Advance tells the queue the time of day, in ms since 1970, and the start of the log. The jobs below
-// that are finished.
+// Advance tells the queue the wall-clock time, in ms since 1970, and the log start offset. Jobs
+// below that offset count as finished.
 func (q *Queue) Advance(wall, logStart int64) {
 	if q.rereadsAgenda() {
 		q.resetAgenda()
@@ -167,7 +169,8 @@ func (q *Queue) Advance(wall, logStart int64) {
 	}
 }
 
-// Settled is called for each operation that the State has applied. Only then is a key's next job free.
+// Settled is called for each operation that the State has applied. Only then can a key's next job
+// be delivered.
 func (q *Queue) Settled(op *Op) {
 	if q.agenda == nil || op.Kind != Settle || op.Stamp != q.group.begun {
 		return
@@ -181,7 +184,7 @@ func (q *Queue) Settled(op *Op) {
 }
 
 // UntilNextJob returns how long after the last Advance the next one is needed. That is a second at
-// most, because the time of day can jump. ok is false if no job waits for its time.
+// most, because the wall clock can jump. ok is false if no job waits for its due time.
 func (q *Queue) UntilNextJob() (d time.Duration, ok bool) {
 	if q.agenda == nil || len(q.agenda.times) == 0 {
 		return 0, false
@@ -197,7 +200,7 @@ func (q *Queue) Waiting() Waiting {
 	return q.agenda.waiting
 }
 
-// unread returns the first unfinished offsets below end that the agenda lacks.
+// unread returns the first unfinished offsets below end that the delivery schedule lacks.
 func (q *Queue) unread(end int64) (m Mark, ok bool) {
 	a := q.agenda
 	for a.read = max(a.read, q.group.start); a.read < end; {
@@ -210,9 +213,10 @@ func (q *Queue) unread(end int64) (m Mark, ok bool) {
 	return m, false
 }
 
-// agendaRoom returns how many jobs the agenda takes next. Each range of the group's state lies next to
-// an unfinished or a dead job, so this bounds the state too. An agenda that is not full takes an eighth
-// more, or it would read a batch for each job that is finished.
+// scheduleCapacity returns how many jobs the next read may add to the schedule. Each range of the
+// group's state is adjacent to an unfinished or a dead job, so this bounds the state too. A
+// schedule that is not full may exceed its limit by an eighth. Otherwise every finished job would
+// cause another read of a batch.
 func (q *Queue) agendaRoom() int64 {
 	capacity := min(q.Budget.capacity(), q.ration())
 	size := q.agenda.size() + int64(q.group.dead.runs)
@@ -222,12 +226,12 @@ func (q *Queue) agendaRoom() int64 {
 	return min(capacity-size+capacity/8, maxReading)
 }
 
-// Reading is the task to read further jobs into an agenda.
+// Reading describes one read-ahead that adds jobs to a delivery schedule.
 type Reading struct {
-	First, End int64 // unfinished offsets; the reader may go on after them
-	Most       int   // jobs
+	First, End int64 // unfinished offsets; the reader may continue past them
+	Most       int   // the maximum number of jobs
 
-	// The reader sets the rest. Jobs has all records for the group from First to below To.
+	// The reader sets the rest. Jobs has all records for the group in [First, To).
 	Jobs       []Job
 	To         int64
 	Unreadable bool // the record at To can't be decoded
@@ -235,7 +239,7 @@ type Reading struct {
 	agenda *agenda
 }
 
-// CanRead reports whether a fetch may find further jobs by reading on, up to end.
+// CanRead reports whether a fetch may find more jobs by reading ahead, up to end.
 func (q *Queue) CanRead(end int64) bool {
 	if q.agenda == nil || q.agenda.reading || q.room() <= 0 {
 		return false
@@ -244,8 +248,8 @@ func (q *Queue) CanRead(end int64) bool {
 	return ok && m.First != q.agenda.unreadable && q.agendaRoom() > 0
 }
 
-// BeginReading returns a task, or nil if enough jobs are ready for t, or none can be read. There is no
-// other task until EndReading.
+// BeginReading starts a read-ahead. It returns nil if enough jobs are ready for t, or none can be
+// read. No other read-ahead starts until EndReading.
 func (q *Queue) BeginReading(t *Take, end int64) *Reading {
 	wanted := min(t.Most-t.Taken, q.room())
 	if !q.CanRead(end) || q.Ready(end, wanted) >= wanted {
@@ -260,7 +264,7 @@ func (q *Queue) BeginReading(t *Take, end int64) *Reading {
 func (q *Queue) EndReading(r *Reading) {
 	a := q.agenda
 	if a != r.agenda {
-		return // The agenda was begun anew.
+		return // The schedule was reset meanwhile.
 	}
 	a.reading = false
 	for _, j := range r.Jobs {
@@ -286,7 +290,8 @@ func (q *Queue) EndReading(r *Reading) {
 	q.charge()
 }
 
-// agendaLimit returns the bound that keeps the agenda from jobs below end which may be due.
+// scheduleLimit returns the limit that prevents the schedule from reading jobs below end that may
+// be due.
 func (q *Queue) agendaLimit(end int64) Limit {
 	a := q.agenda
 	m, unread := q.unread(end)
@@ -300,7 +305,7 @@ func (q *Queue) agendaLimit(end int64) Limit {
 	case int64(q.group.dead.runs) > a.size():
 		return LettersLimit
 	case a.lastTime <= q.wall && q.Settings.dueAt(a.lastTime) > q.wall:
-		return NoLimit // It waits only for the group's delay, and so do the jobs that were written later.
+		return NoLimit // The last job waits only for the group's delay, and so do the jobs that were written later.
 	}
 	return AgendaLimit
 }

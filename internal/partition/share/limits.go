@@ -3,13 +3,15 @@ package share
 import "math"
 
 const (
-	// takenBytes is what a record may cost between its lock and its commit: a hold and a range.
+	// takenBytes is the memory that a record may need from its acquisition until its
+	// acknowledgement is committed: a hold and a range.
 	takenBytes = 56 + rangeBytes
-	// delayBytes is what a delay costs: its place in the heap, and a run of Queue.barred.
+	// delayBytes is the memory of a redelivery delay: its heap entry, and a run of Queue.blocked.
 	delayBytes = 32 + rangeBytes
 )
 
-// Limit is a bound that keeps records from a group's members. Nodes send its number to each other.
+// Limit identifies the limit that currently restricts deliveries to a group. Its numeric values are
+// part of the protocol between nodes.
 type Limit uint8
 
 // The limits.
@@ -17,13 +19,13 @@ const (
 	NoLimit       Limit = iota
 	LockLimit           // the members hold Settings.MaxLocks records
 	RangeLimit          // the group has maxRanges, and gets only its oldest records
-	MemoryLimit         // the partition has maxBytes, and the group has used up its ration
-	LettersLimit        // RangeLimit or MemoryLimit, and the oldest record waits for its dead letter
+	MemoryLimit         // the partition has reached maxBytes, and the group has used up its budget
+	LettersLimit        // RangeLimit or MemoryLimit, and the oldest record waits to be dead-lettered
 	GroupLimit          // the group has no state in the partition, and State.Full keeps it out
 	SessionLimit        // the node has refused a session to a member
-	AgendaLimit         // the agenda is full, and jobs behind it may be late
-	DecodingLimit       // the agenda ends at a batch that can't be decoded
-	FailoverLimit       // an ordered group waits out the locks of a leader that has failed
+	AgendaLimit         // the delivery schedule is full, so later jobs may be late
+	DecodingLimit       // the delivery schedule ends at a batch that can't be decoded
+	FailoverLimit       // an ordered group waits for the locks of a failed leader to expire
 )
 
 var limitNames = [...]string{
@@ -40,8 +42,8 @@ func (l Limit) String() string {
 	return limitNames[l]
 }
 
-// Limit returns GroupLimit if the partition has no room for the group. The other limits apply only
-// to members that fetch, so a Queue reports them.
+// Limit returns GroupLimit if the group has no state here and the partition accepts no more groups.
+// The other limits apply only to members that fetch, so a Queue reports them.
 func (s *State) Limit(id string) Limit {
 	if s.groups[id] == nil && s.Full() {
 		return GroupLimit
@@ -85,9 +87,10 @@ const (
 	DelayRisk Risk = "delay" // the group's delivery delay is longer than that
 )
 
-// ration returns how many records the group may have taken, and how many ranges it may have before
-// it gets only its oldest records. Acks can give each record a range of its own, and are never
-// refused. So a partition is full once that would make its state exceed maxBytes.
+// recordBudget returns how many records the group may have in flight, and how many ranges it may
+// have before it receives only its oldest records. Acks are never rejected for lack of memory, and
+// can give each record its own range. So the budget applies as soon as that worst case would make
+// the partition's state exceed maxBytes.
 func (q *Queue) ration() int64 {
 	if int64(q.state.bytes)+*q.total < maxBytes {
 		return math.MaxInt32
@@ -95,16 +98,17 @@ func (q *Queue) ration() int64 {
 	return max(16, maxBytes/2/takenBytes/int64(max(len(q.state.groups), 1)))
 }
 
-// room returns how many more records may be locked.
+// lockCapacity returns how many more records may be locked.
 func (q *Queue) room() int64 { return min(q.Settings.MaxLocks-q.locks, q.ration()-q.taken) }
 
 // size returns how many ranges the group has, in the state or in the leader's memory.
 func (q *Queue) size() int64 { return int64(max(q.group.fates.runs, q.holds.runs+len(q.delays))) }
 
-// window returns end, or a lower offset if the state must not grow.
+// window returns the offset below which records may be delivered. That is end, or a lower offset if
+// the state must not grow.
 func (q *Queue) window(end int64) int64 {
 	if q.agenda != nil {
-		return end // See agendaRoom.
+		return end // See scheduleCapacity.
 	}
 	start := q.group.start
 	if q.size() > q.ration() {

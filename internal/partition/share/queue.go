@@ -6,12 +6,13 @@ import (
 	"time"
 )
 
-// Settings are the configs of a group that a partition's leader obeys.
+// Settings are the group configs that a partition's leader enforces.
 type Settings struct {
 	LockDuration  time.Duration
 	DeliveryLimit int16
 	MaxLocks      int64
-	// Delay holds a record back after its first delivery. It doubles with each further one.
+	// Delay is the redelivery delay after a record's first delivery. It doubles with each further
+	// delivery.
 	Delay     time.Duration
 	Committed bool // records of open and aborted transactions are not delivered
 	Rules
@@ -25,8 +26,8 @@ const (
 // hold is the reason why the leader does not deliver a record that is available in the State.
 type hold struct {
 	why    reason
-	again  bool          // with locked: it comes from Relock, so only its own session can end it
-	via    int64         // with locked: see Take.Via
+	again  bool          // with locked: Relock created it, so only its own session can acknowledge it
+	via    int64         // with locked: see Acquisition.Via
 	member string        // with reading and locked
 	until  time.Duration // with locked
 }
@@ -35,13 +36,14 @@ type reason uint8
 
 const (
 	reading  reason = iota + 1 // a fetch is about to lock it, so others read elsewhere
-	locked                     // a member has it
-	settling                   // its mark is on the way into the log (KAFKA-19476)
-	skipping                   // the same for offsets without records, which cost no memory each
+	locked                     // a member has acquired it
+	settling                   // its new state is being committed (KAFKA-19476)
+	skipping                   // like settling, for offsets without records, which need no memory per offset
 )
 
-// Queue is a leader's view of one group. Its methods gather marks, which the leader takes with
-// Changes, commits, and reports with Applied. Times are on any monotonic clock.
+// Queue is the leader's view of one group in a partition. Its methods accumulate state changes as
+// marks. The leader collects them with Changes, commits them, and then calls Applied. Times come
+// from any monotonic clock.
 type Queue struct {
 	Settings Settings // changed by Configure
 	Budget   *Budget  // must be set before the settings have Rules
@@ -51,14 +53,15 @@ type Queue struct {
 	marks    []Mark
 	holds    ranges[hold] // few, because the locks are bounded
 	delays   delays
-	// barred has the offsets that are held or delayed, and those that are known to be finished or
-	// dead. Its runs merge, so next passes any number of them in one step.
+	// blocked has the offsets that can't be delivered: those that are held or delayed, and those
+	// that are known to be finished or dead. Adjacent runs merge, so next skips any number of them
+	// in one step.
 	barred ranges[bool]
-	locks  int64  // records that are reading or locked
-	taken  int64  // records that are locked or settling
-	total  *int64 // State.held
+	locks  int64  // the number of records held as reading or locked
+	taken  int64  // the number of records held as locked or settling
+	total  *int64 // points to State.held
 
-	doubt  Doubt   // the zero value once it has ended
+	doubt  Doubt   // zero once the failover wait has ended
 	agenda *agenda // nil without Rules
 	wall   int64   // the time of the last Advance
 }
@@ -78,7 +81,8 @@ func (q *Queue) Valid() bool { return q.state.groups[q.id] == q.group }
 // Locks returns how many records are locked, or about to be.
 func (q *Queue) Locks() int64 { return q.locks }
 
-// next returns the first records between from and end that can be delivered, with equal counts.
+// next returns the first range of deliverable records in [from, end). They all have the same
+// delivery count.
 func (q *Queue) next(from, end int64) (m Mark, ok bool) {
 	from = max(from, q.doubt.Below)
 	if q.agenda != nil {
@@ -87,7 +91,7 @@ func (q *Queue) next(from, end int64) (m Mark, ok bool) {
 	return q.available(from, end)
 }
 
-// available is next without regard to the doubt and the agenda.
+// available is like next, but ignores UnknownLocks and the delivery schedule.
 func (q *Queue) available(from, end int64) (m Mark, ok bool) {
 	for from = max(from, q.group.start); from < end; {
 		barred, barEnd := q.barred.at(from)
@@ -99,13 +103,13 @@ func (q *Queue) available(from, end int64) (m Mark, ok bool) {
 		if fate.Status == Available {
 			return Mark{from, min(fateEnd, barEnd, end), fate}, true
 		}
-		q.barred.set(from, fateEnd, true) // A status only rises.
+		q.barred.set(from, fateEnd, true) // Such a record never becomes Available again.
 	}
 	return m, false
 }
 
-// setHold gives a hold to the offsets from first to below end, and bars them. With the zero hold
-// they stay barred.
+// setHold sets the hold of the offsets in [first, end), and blocks them. The zero hold removes a
+// hold, but leaves the offsets blocked.
 func (q *Queue) setHold(first, end int64, h hold) {
 	for r := range q.holds.pieces(first, end) {
 		q.count(r.v.why, r.first-r.end)
@@ -128,7 +132,7 @@ func (q *Queue) count(why reason, n int64) {
 	}
 }
 
-// free lets held records be delivered.
+// free removes the holds of records, and makes them deliverable again.
 func (q *Queue) free(first, end int64) {
 	q.setHold(first, end, hold{})
 	q.barred.set(first, end, false)
@@ -156,9 +160,9 @@ func (q *Queue) Ready(end, most int64) (n int64) {
 	return min(n, most)
 }
 
-// Blocks reports whether the member's own locks may keep records from it, and how long its fetch may
-// wait then. That grows with the age of its latest lock. In an ordered group any lock does, because the
-// key's next job may come at any time.
+// Blocks reports whether the member's own locks may prevent further deliveries to it, and how long
+// its fetch may wait in that case. The wait grows with the age of its latest lock. In an ordered
+// group any lock counts, because the key's next job may arrive at any time.
 func (q *Queue) Blocks(member string, now time.Duration) (wait time.Duration, ok bool) {
 	var until time.Duration
 	for r := range q.holds.all() {
@@ -168,26 +172,29 @@ func (q *Queue) Blocks(member string, now time.Duration) (wait time.Duration, ok
 	}
 	wait = now - (until - q.Settings.LockDuration)
 	if q.Waiting().Key > 0 {
-		wait /= 4 // The wait adds to the time of each job of a key.
+		wait /= 4 // The wait adds latency to every job of a key.
 	}
 	return wait, until > 0 && (q.room() <= 0 || q.Settings.Ordered)
 }
 
-// Take is one fetch of a member, which may lock records in several partitions.
+// Acquisition counts the records that one fetch of a member locks, possibly in several partitions.
 type Take struct {
 	Member string
-	// Via stands for the member's session and its node. Behind one address a member may come back
-	// through another node before the first one notices that its connection has ended.
+	// Via identifies the member's share session and its node. Behind a single endpoint, a member
+	// may reconnect through another node before the first node notices that the connection has
+	// closed.
 	Via int64
-	// Most bounds Taken. Without Exact it is exceeded up to the end of a batch (KIP-1206). Lock
-	// tightens both when it takes a record that has failed often.
+	// Most is the limit for Taken, the number of records locked so far. Unless Exact is set, it may
+	// be exceeded to complete a batch (KIP-1206). Lock tightens Most and Exact when it locks a
+	// record that has failed often.
 	Most  int64
 	Exact bool
 	Taken int64
 }
 
-// company returns with how many records, itself included, a record may be delivered. From half the
-// delivery limit on these are ever fewer, so that a poisonous record takes no others along.
+// maxDeliverySize returns how many records a delivery may have if one of them has this delivery
+// count. The size shrinks from half the delivery limit on, so that a poison message does not
+// exhaust its neighbours' attempts.
 func (q *Queue) company(count int16) int64 {
 	limit := q.Settings.DeliveryLimit
 	if count < (limit+1)/2 {
@@ -212,8 +219,8 @@ func (q *Queue) Reserve(t *Take, from, end int64) (m Mark, ok bool) {
 // Unreserve undoes Reserve.
 func (q *Queue) Unreserve(m Mark) { q.free(m.First, m.End) }
 
-// Lock locks available records of the batch with the offsets from first to below end. It appends
-// them to got, with the counts of this delivery.
+// Lock locks available records of the batch with the offsets in [first, end). It appends them to
+// got, with the counts of this delivery.
 func (q *Queue) Lock(t *Take, first, end int64, now time.Duration, got []Mark) []Mark {
 	most := min(t.Most, t.Taken+q.room())
 	if t.Taken >= most {
@@ -243,7 +250,8 @@ func (q *Queue) Lock(t *Take, first, end int64, now time.Duration, got []Mark) [
 	return got
 }
 
-// AppendMark appends a mark, or lengthens the last one by it.
+// AppendMark appends a mark, or merges it into the last one if the two are adjacent and have the
+// same state.
 func AppendMark(to []Mark, m Mark) []Mark {
 	if n := len(to) - 1; n >= 0 && to[n].End == m.First && to[n].Fate == m.Fate {
 		to[n].End = m.End
@@ -252,7 +260,8 @@ func AppendMark(to []Mark, m Mark) []Mark {
 	return append(to, m)
 }
 
-// Unlock takes back locks of which the member has never heard. No delivery is counted.
+// Unlock removes the locks of records that were never sent to the member. Their delivery counts do
+// not change.
 func (q *Queue) Unlock(member string, got []Mark) {
 	q.eachLock(member, got, func(r run[hold]) { q.free(r.first, r.end) })
 }
@@ -307,7 +316,8 @@ func (q *Queue) findLocks(match func(hold) bool) (found []run[hold]) {
 	return found
 }
 
-// endLocks ends the locks that match without an answer, and returns the number of their records.
+// endLocks releases the matching locks without an acknowledgement, and returns the number of their
+// records.
 func (q *Queue) endLocks(match func(hold) bool) (n int64) {
 	for _, r := range q.findLocks(match) {
 		q.endLock(r.first, r.end, Available)
@@ -316,12 +326,13 @@ func (q *Queue) endLocks(match func(hold) bool) (n int64) {
 	return n
 }
 
-// Release ends the locks that a member has taken through one node.
+// Release releases the locks that a member has acquired through the node of via.
 func (q *Queue) Release(member string, via int64) {
 	q.endLocks(func(h hold) bool { return h.member == member && sameNode(h.via, via) })
 }
 
-// Expire ends the locks and delays whose time is over. It returns the number of these locks.
+// Expire ends the locks and delays that have expired. It returns the number of records whose locks
+// expired.
 func (q *Queue) Expire(now time.Duration) (expired int64) {
 	q.endDoubt(now)
 	q.endDelays(now)
@@ -344,8 +355,8 @@ func (q *Queue) Due() (at time.Duration) {
 	return at
 }
 
-// Changes takes the marks that were gathered. Their records neither expire nor are delivered until
-// Applied is called with the operation.
+// Changes returns the accumulated marks as an operation, and clears them. Their records neither
+// expire nor are delivered until Applied is called with the operation.
 func (q *Queue) Changes() Op {
 	op := Op{Kind: Settle, Group: q.id, Stamp: q.group.begun, Marks: q.marks}
 	q.marks = nil

@@ -7,15 +7,15 @@ import (
 	"sort"
 )
 
-// run gives a value to the offsets from first to below end.
+// run maps the offsets in [first, end) to one value.
 type run[V comparable] struct {
 	first, end int64
 	v          V
 }
 
-// ranges maps offsets to values. Its runs ascend, none has the zero value, and neighbours that
-// touch differ. So equal mappings have equal runs. They are kept in blocks, so that a change moves
-// only the runs near it.
+// ranges is a run-length encoded map from offsets to values. Its runs are sorted, none has the zero
+// value, and adjacent runs have different values. So equal maps have equal runs. The runs are
+// stored in blocks, so that a change moves only the runs near it.
 type ranges[V comparable] struct {
 	blocks []block[V] // only the last one can have fewer than minBlock runs
 	runs   int
@@ -40,7 +40,7 @@ func (r *ranges[V]) at(offset int64) (v V, end int64) {
 	return r.blocks[r.blockAfter(offset)].at(offset)
 }
 
-// set gives a value to the offsets from first to below end.
+// set gives a value to the offsets in [first, end).
 func (r *ranges[V]) set(first, end int64, v V) {
 	if first >= end {
 		return
@@ -82,8 +82,8 @@ func (r *ranges[V]) all() iter.Seq[run[V]] {
 	}
 }
 
-// pieces yields the offsets from first to below end in pieces of one value, which may be the zero
-// value. The caller may set each piece that it gets.
+// pieces yields the offsets in [first, end) in pieces of one value, which may be the zero value.
+// The caller may set each piece that it gets.
 func (r *ranges[V]) pieces(first, end int64) iter.Seq[run[V]] {
 	return func(yield func(run[V]) bool) {
 		for at := first; at < end; {
@@ -116,7 +116,7 @@ func (r block[V]) at(offset int64) (v V, end int64) {
 	}
 }
 
-// set gives a value to the offsets from first to below end.
+// set gives a value to the offsets in [first, end).
 func (r *block[V]) set(first, end int64, v V) {
 	all := *r
 	i := all.after(first - 1) // all[i:j] overlap or touch the offsets

@@ -2,21 +2,23 @@ package share
 
 import "time"
 
-// In an ordered group a lock outlives its session, because the member may still be at work. But
-// clients drop the acks of records that came through another session or from another node. So a member
-// gets such records again, and nobody else does until their locks expire.
+// In an ordered group a lock outlives its share session, because the member may still be processing
+// the record. But clients discard the acks of records that they fetched in another session or from
+// another node. So such records are redelivered to the same member, and to no other until their
+// locks expire.
 
-// Via returns the Take.Via of a session on a node. Its number differs from those of the member's earlier
-// sessions there, and is 0 if the node does not tell it.
+// Via returns the Acquisition.Via of a session on a node. The session number differs from those of
+// the member's earlier sessions on that node. It is 0 if the node does not report it.
 func Via(node int32, session uint32) int64 { return int64(session)<<32 | int64(node) }
 
-// AnySession is the Via of acks from a member who knows that it has only one delivery of each record.
+// AnySession is a Via that matches every session. It is for the acks of a member that knows that it
+// has only one delivery of each record.
 const AnySession = -1
 
 func sameNode(via, other int64) bool { return int32(via) == int32(other) }
 
-// Relock renews the locks that a member of an ordered group has from another session, and returns
-// their records for another delivery. That uses up no attempt.
+// Relock renews the locks that a member of an ordered group acquired in another session, and
+// returns their records for redelivery. This does not count as a delivery attempt.
 func (q *Queue) Relock(t *Take, now time.Duration) (got []Mark) {
 	if !q.Settings.Ordered {
 		return nil
@@ -35,7 +37,8 @@ func (q *Queue) Relock(t *Take, now time.Duration) (got []Mark) {
 	return got
 }
 
-// UndoRelock is Unlock for a result of Relock. The records stay with their member.
+// UndoRelock is the counterpart of Unlock for a result of Relock. The records stay locked by their
+// member.
 func (q *Queue) UndoRelock(member string, got []Mark) {
 	q.eachLock(member, got, func(r run[hold]) {
 		r.v.via = Via(int32(r.v.via), 0)

@@ -1,9 +1,12 @@
-// Package share keeps track of which records of one partition the share groups have dealt with
-// (KIP-932). It does no I/O, reads no clock and takes no lock.
+// Package share tracks the delivery state of one partition's records for share groups (KIP-932). It
+// does no I/O, reads no clock and takes no mutex.
 //
-// State is replicated, and changes only by the operations of committed commands. A Queue is the
-// leader's view of one group: it adds the locks, the delays of retries, and the agenda of jobs that
-// wait for their time or key.
+// State is replicated, and changes only through the operations of committed Raft commands. A Queue
+// is the leader's view of one group. It adds acquisition locks, redelivery delays, and the delivery
+// schedule of the jobs (records) that wait for their due time or key.
+//
+// A record is dead if it was rejected or has reached the delivery limit, and is not in the
+// dead-letter topic yet. Each line below has a state, an event, and the next state:
 //
 //	available  fetched                           locked
 //	locked     accepted, or a gap                done
@@ -11,7 +14,7 @@
 //	locked     rejected                          dead
 //	dead       dead letter written               done
 //
-// In a group without dead letters, records are done instead of dead.
+// In a group without a dead-letter topic, records are done instead of dead.
 package share
 
 import (
@@ -31,8 +34,9 @@ var (
 	ErrMalformed = errors.New("the acknowledgements are not valid")
 	// ErrFull: the partition takes no further group (POLICY_VIOLATION).
 	ErrFull = errors.New("the partition has too many share groups: delete those that are not used")
-	// ErrOvertaken: a later operation of the coordinator came first (COORDINATOR_NOT_AVAILABLE).
-	ErrOvertaken = errors.New("a later change of the share group has overtaken this one")
+	// ErrSuperseded: a later operation of the coordinator was applied first
+	// (COORDINATOR_NOT_AVAILABLE).
+	ErrOvertaken = errors.New("a later change of the share group has superseded this one")
 )
 
 const (
@@ -40,22 +44,24 @@ const (
 	MaxGroups = 10_000
 	// MaxID bounds the bytes of a group's id, which each of its operations carries.
 	MaxID = 255
-	// At maxRanges a group gets only its oldest records. Only leaders look at it, and replicas take
-	// any number of ranges within maxBytes.
+	// A group with maxRanges ranges receives only its oldest records. Only leaders enforce this.
+	// Replicas accept any number of ranges within maxBytes.
 	maxRanges = 200_000
-	// maxBytes bounds the state of a partition, see Queue.ration. State.Check compares it with
-	// groupBytes and rangeBytes, so replicas of all releases must agree on these three.
+	// maxBytes bounds the state of a partition, see Queue.recordBudget. State.Check compares it
+	// with groupBytes and rangeBytes, so replicas of all releases must agree on these three.
 	maxBytes = 16 << 20
 	// maxDeleted is how many deleted groups are remembered, so that late calls do not revive them.
 	maxDeleted = 64
-	// groupBytes and rangeBytes are about the sizes in memory, and above those when encoded.
+	// groupBytes and rangeBytes estimate the memory of a group and of a range. They are upper
+	// bounds for the encoded sizes.
 	groupBytes, rangeBytes = 160, 24
 )
 
-// Status says what has become of a record. It only rises.
+// Status is the delivery status of a record. It only ever changes to a higher value.
 type Status uint8
 
-// A record that is Exhausted or Rejected is dead, and waits for its dead letter.
+// A record that is Exhausted (it has reached the delivery limit) or Rejected is dead: it waits to
+// be dead-lettered.
 const (
 	Available Status = iota
 	Exhausted
@@ -63,22 +69,23 @@ const (
 	Done
 )
 
-// Dead reports whether a record waits for its dead letter.
+// Dead reports whether a record waits to be written to the dead-letter topic.
 func (s Status) Dead() bool { return s == Exhausted || s == Rejected }
 
-// Fate is the replicated state of a record.
+// RecordState is the replicated state of a record.
 type Fate struct {
 	Status Status
 	Count  int16 // deliveries that have ended; 0 once the record is done
 }
 
-// Mark gives a fate to the offsets from First to below End.
+// Mark assigns a RecordState to the offsets in [First, End).
 type Mark struct {
 	First, End int64
 	Fate
 }
 
-// Stamp orders the operations of a group's coordinators, which may arrive late or twice.
+// Stamp is a fencing token. It orders the operations of a group's coordinators, which may arrive
+// late or twice.
 type Stamp struct {
 	Log      uint64 // the Raft group of the coordinator's partition
 	Term     uint64 // in that Raft group
@@ -93,11 +100,12 @@ func (s Stamp) follows(o Stamp) bool {
 // Kind is a kind of operation.
 type Kind uint8
 
-// The kinds of operations. Settle is the leader's, and the others are the coordinator's.
+// These are the kinds of operations. The partition's leader issues Settle, and the group
+// coordinator issues the others.
 const (
-	Settle Kind = iota + 1 // changes the fates of records
-	Create                 // begins a group at Start, unless it exists
-	Reset                  // begins a group anew at Start
+	Settle Kind = iota + 1 // changes the states of records
+	Create                 // initializes a group at the offset Start, unless it exists
+	Reset                  // reinitializes a group at the offset Start
 	Delete                 // removes a group
 )
 
@@ -105,8 +113,9 @@ const (
 type Op struct {
 	Kind  Kind
 	Group string
-	// Stamp is the coordinator's. With Settle it is that of the group's beginning, so that marks
-	// from before a Reset have no effect after it. A Settle without a stamp is about State.owed.
+	// Stamp is assigned by the coordinator. A Settle carries the stamp of the operation that
+	// initialized the group, so that marks from before a Reset have no effect after it. A Settle
+	// without a stamp updates State.orphanedDead.
 	Stamp Stamp
 	Start int64
 	Marks []Mark
@@ -116,18 +125,18 @@ type Op struct {
 func (op *Op) Size() int { return groupBytes + len(op.Group) + rangeBytes*len(op.Marks) }
 
 type group struct {
-	begun, last Stamp // of the operation that set start, and of the coordinator's last one
+	begun, last Stamp // the stamps of the initializing operation, and of the coordinator's latest one
 	start       int64 // the first offset that is not done
 	fates       ranges[Fate]
-	dead        ranges[Fate] // those of fates that are dead, so that nobody has to search for them
+	dead        ranges[Fate] // an index of the dead records in states
 }
 
 // State has all share groups of a partition. The zero State has none.
 type State struct {
 	groups  map[string]*group
 	deleted []Op // the last operations of the kind Delete, oldest first
-	// owed has, by group, the records that were dead when it was reset or deleted, until their dead
-	// letters are written.
+	// orphanedDead has, by group, the records that were dead when the group was reset or deleted.
+	// They stay until they are dead-lettered.
 	owed  map[string]ranges[Fate]
 	bytes int
 	// held is the total of the bytes that the queues need for their locks and delays. It is not
@@ -147,7 +156,8 @@ func (s *State) Empty() bool { return len(s.groups) == 0 }
 // Full reports whether the partition takes no further group.
 func (s *State) Full() bool { return len(s.groups) >= MaxGroups || s.bytes >= 2*maxBytes }
 
-// Check returns why an operation of the coordinator has no effect, or nil if it has or has had one.
+// Check returns the reason why an operation of the coordinator is rejected. It returns nil if the
+// operation can be applied, or has been already.
 func (s *State) Check(op *Op) error {
 	g := s.groups[op.Group]
 	later := func(o Stamp) bool { return o != op.Stamp && !op.Stamp.follows(o) }
@@ -183,7 +193,7 @@ func (s *State) Apply(op *Op) {
 	}
 }
 
-// merge returns the later of two fates.
+// merge combines two record states, and keeps the higher status and delivery count.
 func (f Fate) merge(o Fate) Fate {
 	if f.Status == Done || o.Status == Done {
 		return Fate{Status: Done}
@@ -220,7 +230,8 @@ func (s *State) remember(deletion Op) {
 	}
 }
 
-// update changes fates, and moves the start past the records that are done.
+// update applies f to the record states in [first, end), and advances the start offset past the
+// records that are done.
 func (s *State) update(g *group, first, end int64, f func(Fate) Fate) {
 	before := g.fates.runs
 	for r := range g.fates.pieces(max(first, g.start), end) {
@@ -242,7 +253,8 @@ func (s *State) update(g *group, first, end int64, f func(Fate) Fate) {
 	s.bytes += rangeBytes * (g.fates.runs - before)
 }
 
-// Trim gives up the records below a new log start. Dead ones still get their dead letters.
+// Trim marks the records below a new log start offset as done. Dead records are still
+// dead-lettered.
 func (s *State) Trim(logStart int64) {
 	for _, g := range s.groups {
 		s.update(g, 0, logStart, func(f Fate) Fate {
@@ -254,7 +266,8 @@ func (s *State) Trim(logStart int64) {
 	}
 }
 
-// Cut forgets the offsets from a new end of the log on, which other records will get.
+// Cut discards the state at and above a new log end offset, because other records will get these
+// offsets.
 func (s *State) Cut(end int64) {
 	for _, g := range s.groups {
 		s.update(g, end, math.MaxInt64, func(Fate) Fate { return Fate{} })
@@ -265,13 +278,13 @@ func (s *State) Cut(end int64) {
 	}
 }
 
-// Progress says how far a group has come in a partition.
+// Progress is a group's start offset and lag in a partition.
 type Progress struct {
 	Start int64 // the first offset in the log that is not done
 	Lag   int64 // offsets that are neither done nor dead (KIP-1226)
 }
 
-// Progress returns that of a group in a log with the given offsets, or ErrNoState.
+// Progress returns a group's progress in a log with the given start and end offsets, or ErrNoState.
 func (s *State) Progress(id string, logStart, end int64) (Progress, error) {
 	g := s.groups[id]
 	if g == nil {

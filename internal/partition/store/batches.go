@@ -10,7 +10,7 @@ import (
 // Record batches are walked and checked here before they are appended to segments.
 
 // CheckBatch checks the first batch of b, CRC included. Committed entries and batches from other
-// replicas pass through it, so that neither a buffer that was reused too early nor damage in
+// replicas pass through it, so that neither a buffer that was reused too early nor corruption in
 // another node's memory reaches the segments (docs/internals/raft.md, rule 19).
 func CheckBatch(b []byte) (record.Header, error) { return firstBatch(b, record.Check) }
 

@@ -9,8 +9,8 @@ import (
 
 var (
 	// ErrStorage matches the refusals of a disk that is nearly full or has failed.
-	ErrStorage = errors.New("storage refuses")
-	// ErrDamaged matches damage to a partition's files on this node, in part
+	ErrStorage = errors.New("storage error")
+	// ErrDamaged matches corruption of a partition's files on this node, in part
 	// (integrity.DamageError) or as a whole (UnusableError).
 	ErrDamaged = errors.New("partition data damaged")
 )

@@ -50,8 +50,8 @@ func (s *Store) ManifestFor(index uint64) []byte {
 }
 
 // Install returns the generation to use for an installed snapshot, nil if the store is closed. If a
-// generation is staged under the snapshot's index, it takes the place of the one in use. replaced
-// is called then, before any other goroutine can use the new one.
+// generation is staged under the snapshot's index, it replaces the one in use. replaced is called
+// then, before any other goroutine can use the new one.
 func (s *Store) Install(index uint64, replaced func(g *Generation)) *Generation {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -1,10 +1,9 @@
-// Package store keeps the files of one replica of a partition: the generations of its segments, and
+// Package store manages the files of one partition replica: the generations of its segments, and
 // which of them is in use.
 //
 // A generation is a directory with a complete segment log. Usually there is one. While a replica
-// fetches a full copy of the partition from the leader, a second one is filled beside the first. It
-// takes the first one's place when raft installs the snapshot that it belongs to, and the first one
-// is closed and removed.
+// fetches a full copy of the partition from the leader, it writes a second one. That replaces the
+// first when Raft installs its snapshot, and the first one is then closed and removed.
 package store
 
 import (
@@ -27,7 +26,7 @@ type Config struct {
 	FS  vfs.FS
 	Env segment.Env
 	Dir string // the partition's directory, which holds the generations
-	// Seals has the sizes for new generations; zero is seal.Standard.
+	// Seals has the segment index geometry for new generations; zero is seal.Standard.
 	Seals seal.Geometry
 	// Doubtful returns manifest.Manifest.Doubtful.
 	Doubtful func() bool
@@ -104,7 +103,7 @@ func ParseName(name string) (number uint64, ok bool) {
 	return number, err == nil && name == fmt.Sprintf("%016x", number)
 }
 
-// Numbers lists the generations on disk, ascending. It passes over foreign names.
+// Numbers lists the generations on disk, ascending. It skips foreign names.
 func (s *Store) Numbers() ([]uint64, error) {
 	if _, err := s.cfg.FS.Stat(s.cfg.Dir); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

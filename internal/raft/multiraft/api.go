@@ -40,7 +40,7 @@ type StateMachine interface {
 	// Apply applies committed entries, in log order, without gaps. They include entries without
 	// data (the no-op of a term, membership changes), so that the applied index and term are known.
 	// Apply must not read a clock or configs, so that all replicas come to the same state. An error
-	// fences the replica. So it is for damage, never for a command that is refused.
+	// fences the replica. So it is for corruption, never for a command that is refused.
 	Apply(entries []raftpb.Entry) error
 	// LeaderReady says that this replica leads term and has applied the term's no-op: it may serve
 	// and prepare.
@@ -88,8 +88,8 @@ type Cacher interface {
 	// SyncWithin returns how long an entry may stay unsynced, 0 if it must be synced before it is
 	// acknowledged.
 	SyncWithin(data []byte) time.Duration
-	// UncleanElections says whether a leader may be elected without voters that are away, although
-	// only they may still have acknowledged entries.
+	// UncleanElections says whether a leader may be elected without the voters that are
+	// unavailable, although only they may still have acknowledged entries.
 	UncleanElections() bool
 	// MayHaveLost says that this replica leads term, perhaps without entries that were
 	// acknowledged. All earlier entries are applied, and LeaderReady follows at once.
@@ -147,7 +147,7 @@ var (
 	// ErrStopped means that the replica or the node is stopping, and that the proposal is not in
 	// the log.
 	ErrStopped = errors.New("stopped")
-	// ErrFenced means that the replica was stopped after damage or a violated invariant.
+	// ErrFenced means that the replica was stopped after corruption or a violated invariant.
 	ErrFenced = errors.New("replica fenced")
 )
 

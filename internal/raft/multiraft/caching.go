@@ -24,8 +24,8 @@ import (
 //  3. Doubtful votes count only if all voters grant theirs. Then no voter has a longer log. Voters
 //     must change through a joint configuration, as package reconcile does it. A simple change from
 //     two to three voters would leave one replica as the only common member of two quorums.
-//  4. While a member's node is away or the members change, entries are synced, so that the next
-//     election does not need all voters (allCanVote).
+//  4. While a member's node is unavailable or the members change, entries are synced, so that the
+//     next election does not need all voters (allCanVote).
 //  5. Entries are also synced while a member's node runs an earlier release. Such a node counts no
 //     doubtful vote, so no election could end if it had the longest log.
 //  6. A leader syncs before it offers a snapshot. The follower's state machine keeps the data that
@@ -37,7 +37,7 @@ import (
 // other voters. Then it warns, and goes on without them if the Cacher allows that.
 const uncleanAfter = 10
 
-// caching is a replica's part in this. Only the shard uses it, except for waiting.
+// caching is a replica's state for these rules. Only the shard uses it, except for waiting.
 type caching struct {
 	sm   Cacher // nil: all entries are synced
 	used bool   // this process has given the log a cached write
@@ -49,7 +49,7 @@ type caching struct {
 	lossyTerm       uint64 // the term of the last election that Cacher.MayHaveLost is about
 }
 
-// ballots are the grants of one election.
+// ballots are the votes granted in one election.
 type ballots struct {
 	term     uint64
 	granted  []uint64
@@ -80,8 +80,8 @@ func (c *caching) within(r *Replica, entries []raftpb.Entry) (d time.Duration) {
 }
 
 // allCanVote says whether an election that needs all voters could succeed. A node has two members
-// while a damaged or lost replica is replaced, and that replica never votes again. During a change
-// of members, the voter with the longest log may not know yet that it can campaign.
+// while a corrupt or lost replica is replaced, and that replica never votes again. During a
+// membership change, the voter with the longest log may not know yet that it can campaign.
 func (r *Replica) allCanVote() bool {
 	if cs := r.confs.last(); len(cs.Learners) > 0 || len(cs.VotersOutgoing) > 0 {
 		return false

@@ -49,8 +49,8 @@ type Config struct {
 	// PrefetchBytes is how much the leader reads from disk at a time for a follower whose next
 	// entries have left memory. Default 2 MiB.
 	PrefetchBytes int
-	// StallLimit is the age of an unfinished write of the log at which the node hands its
-	// leaderships over. Default 1 s.
+	// StallLimit is how long a log write may stall before the node transfers its leaderships.
+	// Default 1 s.
 	StallLimit time.Duration
 
 	// PeerVersion returns the newest protocol version that a node has in common with this one, 0 if
@@ -67,8 +67,8 @@ type Config struct {
 	// of a Raft group reports that, and none lags when its term begins. It runs on the shard, must
 	// not block, and must not change nodes. May be nil.
 	OnLag func(r *Replica, nodes []int32)
-	// OnHang is called with hangs set when a connected node stops sending pulses, and with hangs
-	// unset when it sends them again. It must not block. May be nil.
+	// OnHang is called with hangs set when a connected node stops sending pulses (node heartbeats),
+	// and with hangs unset when it sends them again. It must not block. May be nil.
 	OnHang func(node int32, hangs bool)
 	// OnFence is called when a replica was fenced. It runs on the shard or the applier and must not
 	// block. May be nil.

@@ -1,4 +1,4 @@
-// Package multiraft drives many Raft groups with few goroutines.
+// Package multiraft runs a node's many Raft groups on a small, fixed number of goroutines.
 //
 // A Service holds the Replicas of a node. Each replica belongs to one shard, which alone uses its
 // etcd RawNode, and to one applier, which alone gives committed entries to its StateMachine. Shards
@@ -10,9 +10,9 @@
 //	                      └──── responses ◄──────────────────┴─► applier  (StateMachine.Apply → waiters)
 //
 // Two terms are used throughout:
-//   - A fenced replica takes no further part in its Raft group, because of damage or a broken
+//   - A fenced replica takes no further part in its Raft group, because of corruption or a broken
 //     invariant (fence.go).
-//   - An unfit replica takes part in everything, but should not lead (package leadership).
+//   - An ineligible replica takes part in everything, but should not lead (package leadership).
 //
 // The raft library leaves these rules to its user. The numbers, here and in other comments, are
 // those of docs/internals/raft.md.

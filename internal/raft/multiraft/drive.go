@@ -85,7 +85,7 @@ func (r *Replica) receiveRaft(m raftpb.Message, from Peer) {
 		return
 	}
 	switch m.Type {
-	case raftpb.MsgTimeoutNow: // the leader hands its leadership over
+	case raftpb.MsgTimeoutNow: // the leader transfers its leadership
 		if !r.lead.Accepts(r.observe(), m.From) {
 			r.reportFitness(from)
 			return
@@ -316,7 +316,8 @@ func (r *Replica) updateView() {
 		r.caching.leaderKnown()
 	}
 	if !v.isLeader && v.leaderNode >= 0 && r.unfit {
-		// The leader must know of damage before it counts on this replica in a change of members.
+		// The leader must know of corruption before it counts on this replica in a membership
+		// change.
 		r.reportFitness(r.peer(v.leader, v.leaderNode))
 	}
 	r.publish(v)

@@ -12,22 +12,22 @@ import (
 
 // A fenced replica takes no further part in its Raft group: it handles no messages, does not vote
 // and applies nothing. The other replicas of the node are not affected. It stays fenced until the
-// process restarts. If its log is damaged it is fenced again then, until it is replaced under a new
+// process restarts. If its log is corrupt it is fenced again then, until it is replaced under a new
 // replica id.
 //
 // A replica is fenced for one of these reasons:
-//   - Its log was damaged when the replica was registered (shard.start), or is found damaged later
+//   - Its log was corrupt when the replica was registered (shard.start), or is found corrupt later
 //     (Quarantine).
 //   - Its log has lost entries that the replica has acknowledged (hasLostEntries).
 //   - Its log has committed entries that the other replicas have lost (history.diverges).
 //   - The log refuses its writes (logRefused).
 //   - Its state machine returns an error, or raft or the state machine panics (guard, applier.do).
 
-// DamagedError says that a replica's log was found damaged. The replica is fenced and must be
+// DamagedError says that a replica's log was found corrupt. The replica is fenced and must be
 // replaced.
 type DamagedError struct {
 	Group  uint64
-	File   string // empty: its bytes are sound, but the log was marked (wal.Log.MarkDamaged)
+	File   string // empty: its bytes are intact, but the log was marked (wal.Log.MarkDamaged)
 	Offset int64
 	Reason string
 }
@@ -91,20 +91,20 @@ func (r *Replica) fence(err error) {
 }
 
 // logRefused handles a write that the log did not accept. If the log refuses only this replica,
-// because it found damage or does not know the replica, the replica is fenced. Otherwise it would
-// go on leading without ever applying anything. If the whole log has failed or was closed, there is
-// nothing to do here: the node ends.
+// because it found corruption or does not know the replica, the replica is fenced. Otherwise it
+// would go on leading without ever applying anything. If the whole log has failed or was closed,
+// there is nothing to do here: the node ends.
 func (r *Replica) logRefused(err error) {
 	if errors.Is(err, wal.ErrDamaged) || errors.Is(err, wal.ErrOutOfOrder) || errors.Is(err, wal.ErrUnknownGroup) {
-		r.fence(fmt.Errorf("the log refuses to go on: %w", err))
+		r.fence(fmt.Errorf("the write-ahead log rejected a write: %w", err))
 	}
 }
 
-// Quarantine fences the replica whose log was found damaged on disk while the replica runs. log is
+// Quarantine fences the replica whose log was found corrupt on disk while the replica runs. log is
 // the log's id. ok is false if there is no such replica.
 //
-// The replica may still have the damaged entries in memory. But it must not vote any more, because
-// after a restart it would lack them. If it leads, it first hands over the leadership, for which it
+// The replica may still have the corrupt entries in memory. But it must not vote any more, because
+// after a restart it would lack them. If it leads, it first transfers the leadership, for which it
 // does not have to read the log. It is fenced after two election timeouts at the latest.
 func (s *Service) Quarantine(log uint64, d wal.Damage) (ok bool) {
 	r, ok := s.Log(log)
@@ -119,7 +119,7 @@ func (s *Service) Quarantine(log uint64, d wal.Damage) (ok bool) {
 	return ok
 }
 
-// quarantineTick fences a replica whose log is damaged once it does not lead, or once its time is
+// quarantineTick fences a replica whose log is corrupt once it does not lead, or once its time is
 // up.
 func (r *Replica) quarantineTick() {
 	if q := r.quarantine; q != nil && (!r.view.Load().isLeader || r.tickCount >= r.quarantineAt) {
@@ -132,9 +132,9 @@ func (r *Replica) quarantineTick() {
 // acknowledged more entries than its log has. A leader's heartbeat names an index that is committed
 // and that this replica has acknowledged.
 //
-// Recovery after a restart can't tell a damaged end of the log from a write that a power cut
-// interrupted. So this damage is found only here. The lost entries may have been committed because
-// this replica acknowledged them. If it voted, a candidate without them could win.
+// Recovery after a restart can't tell a corrupt end of the log from a write that a power cut
+// interrupted. So this corruption is found only here. The lost entries may have been committed
+// because this replica acknowledged them. If it voted, a candidate without them could win.
 func (r *Replica) hasLostEntries(m raftpb.Message) bool {
 	if m.Type != raftpb.MsgHeartbeat || m.Term < r.hard.Term {
 		return false
@@ -144,8 +144,8 @@ func (r *Replica) hasLostEntries(m raftpb.Message) bool {
 		return false
 	}
 	reason := fmt.Sprintf("the log ends at index %d, although this replica has acknowledged all entries up to %d to the leader of term %d", last, m.Commit, m.Term)
-	// The damage is recorded in the log, because after a restart there may be no leader to show it
-	// again.
+	// The corruption is recorded in the log, because after a restart there may be no leader to show
+	// it again.
 	r.svc.cfg.Log.MarkDamaged(r.logID, wal.Damage{Reason: reason}, nil)
 	r.fence(&DamagedError{Group: r.raftGroup, Reason: reason})
 	return true

@@ -87,7 +87,8 @@ func TestUnfitReplicaLeadsAlone(t *testing.T) {
 	sm := &listSM{}
 	sm.decode(c.nodes[l].log.Group(testGroup).Checkpoint().State)
 	c.nodes[l].sm[testGroup] = sm
-	if _, err := c.nodes[l].svc.Register(RegisterOptions{Topic: "t", Group: testGroup, Replica: replicaOf(l), Members: c.members(), SM: sm, Unfit: true}); err != nil {
+	if _, err := c.nodes[l].svc.Register(RegisterOptions{Topic: "t", Group: testGroup, Replica: replicaOf(l),
+		Members: c.members(), SM: sm, Unfit: true}); err != nil {
 		t.Fatal(err)
 	}
 	c.mustPropose(c.leader(), "b")

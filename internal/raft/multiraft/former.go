@@ -1,8 +1,8 @@
 package multiraft
 
 // A former leader learns the outcomes of its proposals by applying the next leader's log. It can't
-// do that while it is cut off or its disk hangs, and its clients would wait although another replica
-// serves. So it reports the outcomes as unknown after a while (rule 27).
+// do that while it is network-partitioned or its disk hangs, and its clients would wait although
+// another replica serves. So it reports the outcomes as unknown after a while (rule 27).
 
 // formerTerm is a term that this replica has led, and whose proposals may still have waiters.
 type formerTerm struct {

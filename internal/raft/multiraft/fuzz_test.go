@@ -23,9 +23,11 @@ func FuzzEnvelopes(f *testing.F) {
 	for _, m := range []raftpb.Message{
 		{Type: raftpb.MsgHeartbeat, Term: 3, Commit: 1 << 40},
 		{Type: raftpb.MsgApp, Term: 3, LogTerm: 1, Index: 1, Commit: 2, Entries: []raftpb.Entry{{Term: 3, Index: 2, Data: []byte("x")}}},
-		{Type: raftpb.MsgApp, Term: 3, LogTerm: 1, Index: 1, Commit: 9, Entries: []raftpb.Entry{{Term: 3, Index: 2, Type: raftpb.EntryConfChangeV2, Data: []byte{0xff}}}},
+		{Type: raftpb.MsgApp, Term: 3, LogTerm: 1, Index: 1, Commit: 9,
+			Entries: []raftpb.Entry{{Term: 3, Index: 2, Type: raftpb.EntryConfChangeV2, Data: []byte{0xff}}}},
 		{Type: raftpb.MsgAppResp, Term: 1, Index: 1 << 50},
-		{Type: raftpb.MsgSnap, Term: 3, Snapshot: &raftpb.Snapshot{Metadata: raftpb.SnapshotMetadata{Index: 9, Term: 2, ConfState: raftpb.ConfState{Voters: []uint64{99}}}}},
+		{Type: raftpb.MsgSnap, Term: 3, Snapshot: &raftpb.Snapshot{Metadata: raftpb.SnapshotMetadata{Index: 9, Term: 2,
+			ConfState: raftpb.ConfState{Voters: []uint64{99}}}}},
 		{Type: raftpb.MsgTimeoutNow, Term: 1},
 	} {
 		f.Add(byte(transport.KindRaft), msg(m), true)
@@ -54,7 +56,8 @@ func FuzzEnvelopes(f *testing.F) {
 			env.Body = nil
 			env.Raft.From, env.Raft.To = env.From, env.To
 			if env.Raft.Snapshot != nil && len(env.Raft.Snapshot.Data) < 16 { // listSM could not decode it
-				env.Raft.Snapshot.Data = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, env.Raft.Snapshot.Metadata.Index), env.Raft.Snapshot.Metadata.Term)
+				env.Raft.Snapshot.Data = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, env.Raft.Snapshot.Metadata.Index),
+					env.Raft.Snapshot.Metadata.Term)
 			}
 		}
 		c.nodes[victim].svc.HandleEnvelopes(from, []transport.Envelope{env})

@@ -19,7 +19,7 @@ type pipeline struct {
 	queuedBytes int64 // of the proposals that are in no entry yet
 	writing     bool  // this node's log has yet to write an entry
 	applying    bool  // this node's applier has yet to apply a committed entry
-	overdue     bool  // a tick or a hand-over has found proposals in the queue
+	overdue     bool  // a tick or a leadership transfer has found proposals in the queue
 }
 
 // gathers says whether the queued proposals wait. The log and the applier report to the shard when
@@ -38,8 +38,8 @@ func (r *Replica) pipeline(term uint64) pipeline {
 	}
 }
 
-// proposeGathered ends the wait at a tick, and before a hand-over. If this node's disk hangs, the
-// followers still get the proposals, which a producer with acks=0 would not send again.
+// proposeGathered ends the wait at a tick, and before a leadership transfer. If this node's disk
+// hangs, the followers still get the proposals, which a producer with acks=0 would not send again.
 func (r *Replica) proposeGathered() {
 	if len(r.queue) > 0 {
 		r.overdue = true

@@ -16,7 +16,7 @@ import (
 // would not notice, and the replicas would differ. So the replica that contradicts its leader is
 // fenced.
 
-// history is a replica's part in this. Only the shard uses it.
+// history is the state with which a replica detects such divergence. Only the shard uses it.
 type history struct {
 	inherited uint64 // the log's last index when the replica was started
 	committed uint64 // its commit index then: these entries are on disk, and are never replaced
@@ -84,10 +84,11 @@ func (h *history) inheritedOther(r *Replica, e *raftpb.Entry) bool {
 	return err == nil && len(own) == 1 && !bytes.Equal(own[0].Data, e.Data)
 }
 
-// answersInPart answers an append that ends before the committed entries that the replica was
-// started with, and returns true then. Raft would acknowledge all of them unseen. This answer has
-// the leader send the rest, and names the commit index for followerIsAhead. It does not wait for
-// the log, so it must not cover entries that were committed after the start.
+// answersInPart responds to an append that ends before the committed entries that the replica was
+// started with, and returns true in that case. Raft would acknowledge all of those entries without
+// comparing them. This response makes the leader send the rest, and includes the commit index for
+// followerIsAhead. It does not wait for the log, so it must not cover entries that were committed
+// after the start.
 func (h *history) answersInPart(r *Replica, m *raftpb.Message) bool {
 	end := m.Index + uint64(len(m.Entries))
 	if m.Type != raftpb.MsgApp || m.Term != r.hard.Term || end >= h.committed || end < r.log.FirstIndex()-1 {

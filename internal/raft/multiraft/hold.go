@@ -10,9 +10,9 @@ type Holdable interface {
 	Held(hold int64, term, index uint64)
 }
 
-// Hold lets the proposals of all Holdable state machines wait in their queues until Release.
-// Replication, elections and reads go on. hold is passed on to Held. done is called once all shards
-// hold, and must not block. It is not called if the service is closed.
+// Hold pauses the proposals of all Holdable state machines until Release. Replication, elections
+// and reads continue. hold identifies the pause, and is passed to Held. done is called once all
+// shards have paused, and must not block. It is not called if the service is closed.
 func (s *Service) Hold(hold int64, done func()) {
 	var holding atomic.Int64
 	for _, sh := range s.shards {

@@ -14,23 +14,23 @@ import (
 // Package leadership decides which replica may lead. This file shows it a replica's situation, and
 // carries its decisions out.
 
-// TransferLeadership hands the leadership to the replica on a node, or, if node is -1, to the most
-// advanced one that can be reached. It does nothing on a follower. Raft aborts a transfer that
+// TransferLeadership transfers the leadership to the replica on a node, or, if node is -1, to the
+// most advanced one that can be reached. It does nothing on a follower. Raft aborts a transfer that
 // takes longer than an election timeout.
 func (r *Replica) TransferLeadership(node int32) {
 	r.shard.post(event{r: r, kind: evFunc, fn: func() { r.act(r.lead.TransferAsked(r.observe(), node)) }})
 }
 
-// TransferTo hands the leadership to a replica, as TransferLeadership does to a node.
+// TransferTo transfers the leadership to a replica, as TransferLeadership does to a node.
 func (r *Replica) TransferTo(replica uint64) {
 	if node, ok := r.nodeOf(replica); ok {
 		r.TransferLeadership(node)
 	}
 }
 
-// StepDown ends the leadership of a damaged replica that can't be repaired while it leads. It is
-// for successors that no transfer reaches: voters on unfit nodes, and outgoing ones. They campaign
-// before a damaged replica does. Without an undamaged voter that keeps up, it does nothing.
+// StepDown ends the leadership of a corrupt replica that can't be repaired while it leads. It is
+// for successors that no transfer reaches: voters on ineligible nodes, and outgoing ones. They
+// campaign before a corrupt replica does. Without an intact voter that keeps up, it does nothing.
 //
 // A successor may need this replica's vote, and gets it only with the whole log. So the leader
 // first holds proposals back until the successor has it, for two election timeouts at most.
@@ -54,7 +54,8 @@ func (r *Replica) resign() {
 }
 
 // resignIfLogHangs has a leader step down whose log hangs, once the others have committed an entry
-// without it. It can't apply that entry, and no transfer reaches voters on unfit nodes (rule 11).
+// without it. It can't apply that entry, and no transfer reaches voters on ineligible nodes (rule
+// 11).
 func (r *Replica) resignIfLogHangs() {
 	if !r.shard.logHangs || !r.view.Load().isLeader {
 		return
@@ -71,8 +72,8 @@ func (r *Replica) resignIfLogHangs() {
 	}
 }
 
-// probeLog gives an idle log a write if the leader has not applied the entry at due. A disk that
-// has stopped the applier may hold all proposals back, and only a write shows that it hangs.
+// probeLog writes to an idle log if the leader has not applied the entry at due. A hung disk that
+// blocks the applier may stop all proposals, and only a write reveals that it hangs.
 func (r *Replica) probeLog(due uint64) {
 	if r.applied.Load() < due && r.svc.cfg.Log.Stalled() == 0 {
 		r.syncHardState()
@@ -106,8 +107,8 @@ func (g *resignation) advance(r *Replica) {
 	r.step(raftpb.Message{Type: raftpb.MsgAppResp, From: g.successor, To: r.id, Term: st.Term + 1})
 }
 
-// SetUnfit says whether this replica should not lead because of its state machine's health. It
-// takes effect on the shard.
+// SetIneligible sets whether this replica is ineligible to lead because of its state machine's
+// health. It takes effect on the shard.
 func (r *Replica) SetUnfit(unfit bool) {
 	r.shard.post(event{r: r, kind: evFunc, fn: func() {
 		if r.unfit != unfit {
@@ -117,16 +118,16 @@ func (r *Replica) SetUnfit(unfit bool) {
 	}})
 }
 
-// SetUnfit says whether no replica of this node should lead, because its disk is full. They still
-// append entries of other leaders, as long as the reserved space lasts. It takes effect on the
-// shards, and for replicas that are registered later.
+// SetIneligible says whether no replica of this node should lead, because its disk is full. They
+// still append entries of other leaders, as long as the reserved space lasts. It takes effect on
+// the shards, and for replicas that are registered later.
 func (s *Service) SetUnfit(unfit bool) {
 	if s.unfit.Swap(unfit) == unfit {
 		return
 	}
 	for _, r := range s.Replicas() {
 		r.shard.post(event{r: r, kind: evFunc, fn: func() {
-			if !r.unfit { // a damaged replica stays so, and its wait for a leader must not start over
+			if !r.unfit { // a corrupt replica stays so, and its wait for a leader must not start over
 				r.healthChanged()
 			}
 		}})
@@ -145,8 +146,8 @@ func (r *Replica) health() leadership.Health {
 	return leadership.Fit
 }
 
-// reportFitness tells another replica whether this one is fit (0), on an unfit node (1) or damaged
-// (2). Earlier releases send 1 for damage too, and take 2 for 1.
+// reportEligibility tells another replica whether this one is eligible to lead (0), on an
+// ineligible node (1) or corrupt (2). Earlier releases send 1 for corruption too, and treat 2 as 1.
 func (r *Replica) reportFitness(to Peer) {
 	unfit := byte(0)
 	switch r.health() {
@@ -158,7 +159,7 @@ func (r *Replica) reportFitness(to Peer) {
 	to.Send(transport.KindFitness, []byte{unfit})
 }
 
-// reportedHealth decodes the message of reportFitness.
+// reportedHealth decodes the message of reportEligibility.
 func reportedHealth(body []byte) leadership.Health {
 	switch {
 	case len(body) != 1 || body[0] == 0:
@@ -169,7 +170,8 @@ func reportedHealth(body []byte) leadership.Health {
 	return leadership.NodeUnfit
 }
 
-// succeed replaces this replica's leader if it was on a node that is dead, or that it has left.
+// replaceLeader starts a failover if this replica's leader was on a node that has died, or whose
+// replica has stopped leading.
 func (r *Replica) succeed(node int32) {
 	if r.view.Load().leaderNode != node {
 		return
@@ -260,7 +262,8 @@ func (r *Replica) act(d leadership.Decision) {
 		}
 	}
 	if d.Do.Has(leadership.Depose) {
-		// Package raft has no call for this. It is the message with which a leader hands over.
+		// Package raft has no call for this. It is the message with which a leader transfers
+		// leadership.
 		r.step(raftpb.Message{Type: raftpb.MsgTimeoutNow, From: o.Leader, To: r.id, Term: o.Term})
 	}
 	if d.Do.Has(leadership.Transfer) {

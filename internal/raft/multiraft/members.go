@@ -123,7 +123,7 @@ func (r *Replica) learnCommit(m raftpb.Message) {
 // candidate's commit index (offerCommit), and such a replica takes it (acceptCommit).
 
 // offerCommit adds the commit index to a request for a pre-vote, and the term of its entry as the
-// RejectHint. Replicas of earlier releases ignore both. A damaged log refuses writes before the
+// RejectHint. Replicas of earlier releases ignore both. A corrupt log refuses writes before the
 // replica is fenced, so it may still have an entry that the committed one has replaced.
 func (r *Replica) offerCommit(m *raftpb.Message) {
 	if m.Type != raftpb.MsgPreVote || r.log.Damage() != nil {
@@ -157,7 +157,7 @@ func (r *Replica) commitWithoutLeader(from, term, index, entryTerm uint64) {
 	if own, err := r.store.Term(index); err != nil || own != entryTerm {
 		return
 	}
-	r.logger.Info("a replica that does not lead knows of more committed entries", "replica", from, "index", index)
+	r.logger.Info("learned a higher commit index from a replica that is not the leader", "replica", from, "index", index)
 	r.step(raftpb.Message{Type: raftpb.MsgApp, From: from, To: r.id, Term: max(term, r.rn.BasicStatus().Term),
 		Index: index, LogTerm: entryTerm, Commit: index})
 	if err := r.rn.ForgetLeader(); err != nil {

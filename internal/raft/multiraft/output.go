@@ -55,7 +55,7 @@ func (r *Replica) reportUnsent(to uint64, snapshot bool) {
 
 // messageLost tells raft that a message to a replica was lost.
 func (r *Replica) messageLost(to uint64, snapshot bool) {
-	r.wake() // it may have been the word that the group sleeps
+	r.wake() // the lost message may have been a KindSleep
 	r.rn.ReportUnreachable(to)
 	if _, sending := r.snapshotEnds[to]; snapshot && sending {
 		delete(r.snapshotEnds, to)

@@ -10,12 +10,12 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// Nodes send each other pulses, so that Raft groups which sleep notice when a node hangs. A pulse
-// says that all shards of its sender have ticked since the one before. A node that is dead is
-// noticed by the end of its connection.
+// Nodes send each other pulses, which are node-level heartbeats, so that sleeping Raft groups
+// notice when a node hangs. A pulse says that all shards of its sender have ticked since the
+// previous one. A dead node is detected when its connection closes.
 
-// pulses are those of the other nodes. Shards learn of changes by events, which are posted under
-// the lock: each shard gets them in the order in which they happened.
+// pulses tracks the pulses received from other nodes. Shards learn of changes by events, which are
+// posted under the lock, so that each shard gets them in order.
 type pulses struct {
 	mu     sync.Mutex
 	ticks  uint64

@@ -19,10 +19,10 @@ type Progress struct {
 	Active bool
 	// Lags says that the replica lacks an entry that was committed up to an election timeout ago.
 	Lags bool
-	// Unfit says that the replica has reported not to be able to serve everything. It would refuse
-	// the leadership.
+	// Ineligible says that the replica has reported not to be able to serve everything. It would
+	// refuse the leadership.
 	Unfit bool
-	// Damaged says that the replica's records or its log are known to be damaged.
+	// Damaged says that the replica's records or its log are known to be corrupt.
 	Damaged bool
 	// CopyFails says that the replica could not take a snapshot, for example for lack of space, and
 	// has taken none since.

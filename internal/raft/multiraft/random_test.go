@@ -46,7 +46,8 @@ func TestRandomFaults(t *testing.T) {
 		return
 	}
 	t.Logf("%+v", total)
-	if count >= 12 && (total.acked == 0 || total.lost == 0 || total.cuts == 0 || total.snapshots == 0 || total.confs == 0 || total.joints == 0 || total.reads == 0 || total.terms == 0 || total.asleep == 0 || total.forgot == 0) {
+	if count >= 12 && (total.acked == 0 || total.lost == 0 || total.cuts == 0 || total.snapshots == 0 || total.confs == 0 ||
+		total.joints == 0 || total.reads == 0 || total.terms == 0 || total.asleep == 0 || total.forgot == 0) {
 		t.Fatalf("the faults did not happen: %+v", total)
 	}
 }
@@ -368,9 +369,11 @@ func (m *mayhem) describe() string {
 	for _, id := range m.order {
 		r := m.replica(id)
 		st := r.rn.Status()
-		fmt.Fprintf(&b, "\nnode %d: %v term %d vote %d lead %d transferee %d commit %d applied %d told %d last %d first %d, %s, installing %v, staging %v, confs queued %d, %v", id,
+		fmt.Fprintf(&b, "\nnode %d: %v term %d vote %d lead %d transferee %d commit %d applied %d told %d last %d first %d, "+
+			"%s, installing %v, staging %v, confs queued %d, %v", id,
 			st.RaftState, st.Term, st.Vote, st.Lead, st.LeadTransferee, st.Commit, r.AppliedIndex(), r.raftApplied,
-			m.nodes[id].log.Group(testGroup).LastIndex(), m.nodes[id].log.Group(testGroup).FirstIndex(), st.Config.String(), r.installing, r.staging != nil, len(r.confQueue), st.Progress)
+			m.nodes[id].log.Group(testGroup).LastIndex(), m.nodes[id].log.Group(testGroup).FirstIndex(), st.Config.String(),
+			r.installing, r.staging != nil, len(r.confQueue), st.Progress)
 	}
 	return b.String()
 }

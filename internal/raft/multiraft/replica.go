@@ -97,8 +97,8 @@ type onShard struct {
 	reads readQueue
 	lead  leadership.State
 	unfit bool // the replica should not lead, because of its own health
-	// quarantine is the damage for which the replica will be fenced, at tick quarantineAt at the
-	// latest. Nil: there is none.
+	// quarantine is the corruption for which the replica will be fenced, at tick quarantineAt at
+	// the latest. Nil: there is none.
 	quarantine   *DamagedError
 	quarantineAt uint64
 
@@ -240,7 +240,7 @@ func (r *Replica) LeaderID() uint64 { return r.view.Load().leader }
 // Status().Ready.
 func (r *Replica) IsLeader() bool { return r.currentView().isLeader }
 
-// Fenced says whether the replica was stopped after damage or a violated invariant.
+// Fenced says whether the replica was stopped after corruption or a violated invariant.
 func (r *Replica) Fenced() bool { return r.fenced.Load() }
 
 // Placed returns the extent and position of an entry's data, or the zero value if the data is in no

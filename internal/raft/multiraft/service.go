@@ -21,13 +21,13 @@ type Service struct {
 	shards   []*shard
 	appliers []*applier
 	backlog  atomic.Int64  // bytes of entries that were received from leaders and are not durable here yet
-	unfit    atomic.Bool   // see SetUnfit
+	unfit    atomic.Bool   // see SetIneligible
 	taken    atomic.Uint64 // leaderships; see LeadershipsTaken
 	asleep   atomic.Int64  // replicas; see Asleep
 	// overloaded says that this node has ticked late not long ago.
 	overloaded atomic.Bool
 	pulses     pulses
-	sickness   atomic.Pointer[leadership.Sickness] // see SetSickness
+	sickness   atomic.Pointer[leadership.Sickness] // see SetNodeHealth
 
 	mu          sync.RWMutex
 	byRaftGroup map[uint64]*Replica
@@ -89,7 +89,7 @@ func (s *Service) LeadershipsTaken() uint64 { return s.taken.Load() }
 // ticks.
 func (s *Service) Asleep() int { return int(s.asleep.Load()) }
 
-// StoodStill returns for how long in total, since the start, a shard did not run although it should
+// PausedTime returns for how long in total, since the start, a shard did not run although it should
 // have. The cause is a paused process or an overloaded machine. Pauses below half an election
 // timeout do not count. With several shards it is the largest of their totals.
 func (s *Service) StoodStill() (d time.Duration) {
@@ -151,7 +151,7 @@ type RegisterOptions struct {
 	// new Raft group, or one whose replicas have all restarted, has a leader without waiting for a
 	// timeout. If there is a leader, the pre-vote fails.
 	Campaign bool
-	// Unfit is as for Replica.SetUnfit.
+	// Ineligible is as for Replica.SetIneligible.
 	Unfit bool
 	// KeepTimes makes the replica, while it leads, record when it last heard from each follower,
 	// for Progress. It costs a reading of the clock for each answer of a follower.
@@ -161,7 +161,7 @@ type RegisterOptions struct {
 	TellAtOnce bool
 }
 
-// Register adds a replica and starts it. A replica whose log is damaged is fenced from the start:
+// Register adds a replica and starts it. A replica whose log is corrupt is fenced from the start:
 // it neither votes nor leads.
 func (s *Service) Register(o RegisterOptions) (*Replica, error) {
 	if o.Log == 0 {

@@ -471,7 +471,8 @@ func TestAStandstillIsCounted(t *testing.T) {
 		return svc.StoodStill()
 	}
 	tick, half := svc.cfg.TickInterval, svc.cfg.TickInterval*time.Duration(svc.cfg.ElectionTicks)/2
-	for i, tc := range []struct{ gap, want time.Duration }{{time.Hour, 0}, {tick, 0}, {half, 0}, {half + tick, half}, {tick, half}, {time.Minute + tick, half + time.Minute}} {
+	for i, tc := range []struct{ gap, want time.Duration }{{time.Hour, 0}, {tick, 0}, {half, 0},
+		{half + tick, half}, {tick, half}, {time.Minute + tick, half + time.Minute}} {
 		if got := after(tc.gap); got != tc.want {
 			t.Fatalf("%d: %v, want %v", i, got, tc.want)
 		}

@@ -31,10 +31,10 @@ type shard struct {
 	tickedAt time.Time     // of the last tick
 	ticked   atomic.Uint64 // as ticks, for other goroutines
 
-	standstill atomic.Int64 // nanoseconds in total; see StoodStill
+	standstill atomic.Int64 // nanoseconds in total; see PausedTime
 
 	// logHangs says that the log has been stalled for long. Its replicas still answer heartbeats,
-	// so they report that they are unfit.
+	// so they report that they are ineligible.
 	logHangs bool
 	// holds says that proposals wait; see Service.Hold.
 	holds bool
@@ -52,7 +52,7 @@ const (
 	evFunc                           // fn is to be called
 	evNotices                        // it is time for sendNotices; r is nil
 	evPeer                           // the state of node is peer now; r is nil
-	evSickness                       // Service.sickness has changed; r is nil
+	evSickness                       // Service.nodeHealth has changed; r is nil
 	evProbe                          // see Service.Probe; r is nil
 	evShard                          // fn is to be called; r is nil
 	evStart                          // r is registered
@@ -271,8 +271,8 @@ func (s *Service) stallLimit() time.Duration {
 // LogHangs says whether the node's log has been stalled for long.
 func (s *Service) LogHangs() bool { return s.cfg.Log.Stalled() > leadership.Leniency*s.stallLimit() }
 
-// wakeSleepers wakes leaders that can't write their log, so that they hand over, and followers
-// whose time is up.
+// wakeSleepers wakes leaders that can't write their log, so that they transfer leadership, and
+// followers whose time is up.
 func (sh *shard) wakeSleepers(logStalled bool) {
 	if !logStalled && sh.ticks%wakeCheck != 0 {
 		return
@@ -284,15 +284,15 @@ func (sh *shard) wakeSleepers(logStalled bool) {
 	}
 }
 
-// noteStandstill counts and logs the time in which the shard should have ticked and did not.
-// Leaders here sent no heartbeats meanwhile, so after an election timeout the other nodes elected
-// others. The log line tells an operator why.
+// notePause counts and logs the time in which the shard should have ticked and did not. Leaders
+// here sent no heartbeats meanwhile, so after an election timeout the other nodes elected others.
+// The log line tells an operator why.
 func (sh *shard) noteStandstill() {
 	cfg, now := &sh.svc.cfg, sh.svc.cfg.Clock.Now()
 	late := now.Sub(sh.tickedAt) - cfg.TickInterval
 	if sh.ticks > 1 && late >= cfg.TickInterval*time.Duration(cfg.ElectionTicks)/2 {
 		sh.standstill.Add(int64(late))
-		cfg.Logger.Warn("this node stood still: its process was paused, or the machine is overloaded", "for", late.Round(time.Millisecond), "shard", sh.index,
+		cfg.Logger.Warn("this node stalled: its process was paused, or the machine is overloaded", "for", late.Round(time.Millisecond), "shard", sh.index,
 			"election_timeout", cfg.TickInterval*time.Duration(cfg.ElectionTicks))
 	}
 	sh.tickedAt = now

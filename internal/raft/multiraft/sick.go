@@ -6,15 +6,16 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
 )
 
-// SetSickness says which nodes are sick, and which are sound. A node that is down is neither. A
-// replica on a sick node does not lead while the voters on sound nodes are a majority (rule 26). The
-// slices must not be changed afterwards.
+// SetNodeHealth sets which nodes are degraded, and which are healthy. A node that is down is
+// neither. A replica on a degraded node does not lead while the voters on healthy nodes are a
+// majority (rule 26). The slices must not be changed afterwards.
 func (s *Service) SetSickness(sick, sound []int32) {
 	s.sickness.Store(&leadership.Sickness{Sick: sick, Sound: sound})
 	s.postAll(event{kind: evSickness})
 }
 
-// sicknessChanged wakes the Raft groups whose leaders are sick. All others may go on sleeping.
+// nodeHealthChanged wakes the Raft groups whose leaders are degraded. All others may go on
+// sleeping.
 func (sh *shard) sicknessChanged() {
 	sh.sickness = *sh.svc.sickness.Load()
 	for _, r := range sh.replicas {

@@ -9,7 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// A Raft group with nothing to do falls asleep: its replicas get no ticks and send nothing, so that
+// An idle Raft group sleeps (it is quiesced): its replicas get no ticks and send nothing, so that
 // it costs no CPU time. Any message, proposal or read wakes it, and so does the loss of a node
 // (peers.go).
 //
@@ -23,7 +23,7 @@ import (
 //   - Nodes send each other pulses. If those of a node stop, or its connection ends, all replicas
 //     wake that have a member of their group there, and followers of a leader there elect another
 //     one at once.
-//   - A leader that is fenced or stopped wakes the others (takeLeave).
+//   - A leader that is fenced or stopped wakes the others (announceDeparture).
 //   - A follower wakes by itself now and then, in case that all of this has failed.
 //
 // A follower that is awake while its leader sleeps hears no heartbeats. It asks with KindWake
@@ -93,8 +93,8 @@ func (r *Replica) settled() (last uint64, ok bool) {
 	return last, err == nil && r.commit.Load() == last && r.applied.Load() == last && r.raftApplied == last
 }
 
-// takeLeave tells the others of a group that sleeps, or that this replica leads, that it takes no
-// further part.
+// announceDeparture tells the other replicas that this one has stopped, if it leads or the Raft
+// group sleeps.
 func (r *Replica) takeLeave() {
 	slept, leads := r.sleep.asleep, r.view.Load().isLeader
 	if !slept && !leads {
@@ -110,7 +110,7 @@ func (r *Replica) takeLeave() {
 	}
 }
 
-// sayThatLeaderLeaves tells the other replicas that this one no longer leads. Otherwise they would
+// announceStepDown tells the other replicas that this one no longer leads. Otherwise they would
 // wait for it as for a slow leader.
 func (r *Replica) sayThatLeaderLeaves() {
 	for _, p := range r.Peers() {
@@ -130,7 +130,7 @@ func (r *Replica) woken(from Peer, body []byte) {
 	}
 }
 
-// sleepOffered handles the leader's word that the Raft group sleeps.
+// sleepOffered handles the leader's KindSleep message.
 func (r *Replica) sleepOffered(from Peer, body []byte) {
 	v := r.view.Load()
 	term, index, ok := decodeSleep(body)
@@ -144,7 +144,7 @@ func (r *Replica) sleepOffered(from Peer, body []byte) {
 }
 
 // refuseSleep answers a KindSleep for a replica that takes no part. A sleeping leader would go on
-// counting it as active, and could begin a change of members that needs it.
+// counting it as active, and could begin a membership change that needs it.
 func (ev *event) refuseSleep() {
 	if ev.kind == evMessage && ev.env.Kind == transport.KindSleep {
 		ev.r.peer(ev.env.From, ev.node).Send(transport.KindWake, nil)

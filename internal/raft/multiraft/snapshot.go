@@ -96,7 +96,7 @@ func (r *Replica) staged(s *staging, err error) {
 	}
 	r.staging = nil
 	if err != nil {
-		r.logger.Warn("catching up from the leader failed; it will offer again", "error", err)
+		r.logger.Warn("catching up from the leader failed; it will send another snapshot", "error", err)
 		r.reportSnapshot(s.from, snapshotFailed)
 		return
 	}

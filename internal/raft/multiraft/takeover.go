@@ -9,9 +9,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// A replica whose Raft group has lost its majority for good can continue alone. It is given the
-// append of a leader that does not exist, which commits the whole log and a change that discards
-// all other members. So raft stores and applies these entries like any others.
+// A replica whose Raft group has permanently lost its majority can continue alone. It is given a
+// synthetic append from a fictitious leader, which commits the whole log and a membership change
+// that removes all other members. So raft stores and applies these entries like any others.
 
 // takeOverContext marks that change. It is valid for any configuration, a joint one too.
 const takeOverContext = "take over"

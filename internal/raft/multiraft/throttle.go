@@ -184,7 +184,7 @@ func (r *Replica) commitsWithout(replica uint64) bool {
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr raftProgress) {
 		// Raft marks all followers as inactive once every election timeout, until they answer
 		// again. So a follower that has everything counts as keeping up even if it is not marked as
-		// active. One whose log hangs stays active, and reports that it is unfit.
+		// active. One whose log hangs stays active, and reports that it is ineligible.
 		active := pr.RecentActive && !r.lead.Unfit(id, r.tickCount)
 		if id != replica && pr.State == tracker.StateReplicate && (active || pr.Match >= last) {
 			keepsUp[id] = true

@@ -1,6 +1,7 @@
-// Package rpc is the home of calls between nodes. It has the numbers of all methods, the [Mux] that
-// gives each incoming call to its handler, and [Endpoint], a typed call in JSON. A [Caller] carries
-// the bytes: package transport in a server, and a simulated network in the simulator.
+// Package rpc defines the remote procedure calls between nodes. It has the numbers of all methods,
+// the [Mux] that dispatches each incoming call to its handler, and [Endpoint], a typed call in
+// JSON. A [Caller] carries the bytes: package transport in a server, and a simulated network in the
+// simulator.
 //
 // The package never waits and sets no timeout. The caller bounds each call with clock.WithTimeout.
 //

@@ -3,7 +3,7 @@ package rpc
 // The methods of all calls between nodes. A number never changes its meaning, and one that is no
 // longer used is not given again.
 
-// The methods that keep the cluster together.
+// The methods for cluster metadata, membership and node state.
 const (
 	// MethodController carries a request to the controller of another node, as a protocol buffer.
 	MethodController uint16 = 0x0301

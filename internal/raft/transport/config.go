@@ -36,7 +36,7 @@ const (
 	TransactionVersion = 2
 	// SleepVersion is the first version whose nodes let Raft groups sleep.
 	SleepVersion = 2
-	// HealthVersion is the first version whose nodes compare their speeds (package health).
+	// HealthVersion is the first version whose nodes detect degraded nodes (package health).
 	HealthVersion = 5
 	// TimeVersion is the first version whose nodes tell the time of their clocks.
 	TimeVersion = 2
@@ -60,8 +60,8 @@ const (
 	// CachingVersion is the first version whose nodes know the votes of replicas that may have
 	// lost cached entries.
 	CachingVersion = 3
-	// WideBoundsVersion is the first version whose nodes take a config's number beyond their bounds
-	// for the nearest bound. Earlier ones pass it over, and use the default.
+	// WideBoundsVersion is the first version whose nodes clamp an out-of-range config value to the
+	// nearest bound. Earlier ones ignore it, and use the default.
 	WideBoundsVersion = 4
 	// ShareVersion is the first version whose nodes know share groups. Clusters that have any need
 	// it.
@@ -71,7 +71,7 @@ const (
 	JobsVersion = 5
 	// BucketVersion is the first version whose nodes know tiered storage and backups.
 	BucketVersion = 4
-	// MomentVersion is the first version whose nodes make a backup at one moment.
+	// MomentVersion is the first version whose nodes make point-in-time backups.
 	MomentVersion = 5
 	// LinkVersion is the first one with links and mirrors.
 	LinkVersion = 4
@@ -81,13 +81,13 @@ const (
 	StreamsVersion = 4
 	// RecoveryVersion is the first whose nodes know recoveries (package recovery).
 	RecoveryVersion = 4
-	// RecoveryImportVersion is the first whose recoveries import records from the bucket.
+	// RecoveryImportVersion is the first whose recoveries import records from object storage.
 	RecoveryImportVersion = 5
 	// RegistryVersion is the first version whose nodes have the schema registry, and keep clients
 	// from writing to its topic. Clusters that have used it need it.
 	RegistryVersion = 4
-	// GuardVersion is the first version whose nodes check the records of topics that demand a schema.
-	// Clusters that have had such a topic need it.
+	// GuardVersion is the first version whose nodes support schema validation. Clusters that have
+	// had a topic with it need this version.
 	GuardVersion = 5
 	// NewDirectoryVersion is the first version whose nodes can give a node's id to a new data
 	// directory. Clusters that have done so need it.
@@ -156,8 +156,8 @@ type Config struct {
 
 	// Checksum returns the CRC-32C of the data of a Raft entry that is sent. It need not read all
 	// bytes if it knows their CRC from elsewhere. If they have changed in memory since then, the
-	// peer refuses the frame, and for a while the client sums the data that it sends to that peer
-	// itself. nil sums the bytes.
+	// peer refuses the frame, and for a while the client checksums the data that it sends to that
+	// peer itself. nil checksums the bytes.
 	Checksum func([]byte) uint32
 
 	Logger *slog.Logger // default slog.Default()
@@ -225,7 +225,7 @@ type PeerInfo struct {
 	Payload  []byte // opaque to the transport
 }
 
-// Founder is one of the nodes that form a cluster together.
+// Founder is one of the nodes that bootstrap a cluster.
 type Founder struct {
 	NodeID int32
 	Dir    uuid.UUID // uuid.Nil if not known yet

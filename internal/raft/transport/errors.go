@@ -21,7 +21,7 @@ var (
 	ErrTooLarge = errors.New("message too large")
 	// ErrClosed: the client or server was closed.
 	ErrClosed = errors.New("transport closed")
-	// ErrFrame matches every error of decoding a frame. The frame was damaged, or the sender is not
+	// ErrFrame matches every error of decoding a frame. The frame was corrupt, or the sender is not
 	// a Chronik node.
 	ErrFrame = errors.New("bad frame")
 

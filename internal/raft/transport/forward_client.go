@@ -59,7 +59,7 @@ type forwardFailure struct {
 	err  error
 }
 
-var errBehind = errors.New("one before it was not sent")
+var errBehind = errors.New("an earlier request was not sent")
 
 // maxForwards limits the requests to one peer that are not answered yet.
 const maxForwards = 64 << 10
@@ -184,7 +184,7 @@ func (f *forwardClient) expire(now time.Time) {
 	f.written = slices.Delete(f.written, 0, n)
 	if len(f.queue) > 0 && !f.queue[0].deadline.After(now) {
 		for _, r := range f.queue {
-			f.failLocked(r, f.errorf(ErrNotSent, fmt.Errorf("the peer took nothing for %v", f.cfg.ForwardTimeout)))
+			f.failLocked(r, f.errorf(ErrNotSent, fmt.Errorf("the peer accepted no data for %v", f.cfg.ForwardTimeout)))
 		}
 		f.queue = nil
 	}

@@ -49,9 +49,10 @@ func (fs *forwardServer) blocksLocked(n int) bool {
 	return !fs.closed && fs.bytes > 0 && fs.bytes+n > fs.limit
 }
 
-// waitLocked waits until there is room for n bytes. After the timeout the peer has given up all
-// requests that are being handled, and they stop counting. A partition without a majority keeps
-// its batches for any time, within its own limits, and would block those of all other partitions.
+// waitLocked waits until n more bytes fit within the limit. After the timeout the peer has
+// abandoned all requests that are being handled, and they stop counting. A partition without a
+// majority keeps its batches indefinitely, within its own limits, and would block those of all
+// other partitions.
 func (fs *forwardServer) waitLocked(n int) {
 	late := false
 	timer := time.AfterFunc(fs.timeout, func() {

@@ -27,7 +27,7 @@ const (
 	maxHeaderBytes  = 8 << 20
 	coalesceBelow   = 2 << 10  // payloads smaller than this are copied into a shared buffer
 	coalesceChunk   = 32 << 10 // size of such a buffer
-	checksumFrom    = 8 << 10  // Config.Checksum is asked for entries of this size and larger; others are quickly summed
+	checksumFrom    = 8 << 10  // Config.Checksum is used for entries of at least this size; smaller ones are cheap to checksum
 	frameEnvelopes  = 1
 	frameForwards   = 2
 	frameResponses  = 3
@@ -46,7 +46,7 @@ type frameWriter struct {
 	payload [][]byte
 	size    int    // bytes in payload
 	crc     uint32 // of payload
-	// checksum is Config.Checksum. nil sums all bytes.
+	// checksum is Config.Checksum. nil checksums all bytes.
 	checksum func([]byte) uint32
 }
 
@@ -67,7 +67,7 @@ func (w *frameWriter) bytes(b []byte)   { w.head = append(w.head, b...) }
 // data appends b to the payload without copying it.
 func (w *frameWriter) data(b []byte) { w.part(b, crc32.Update(w.crc, castagnoli, b)) }
 
-// entry is data for the data of a Raft entry, whose checksum may be known.
+// entry appends the data of a Raft entry, whose checksum may be known, to the payload.
 func (w *frameWriter) entry(b []byte) {
 	if w.checksum == nil || len(b) < checksumFrom {
 		w.data(b)
@@ -181,8 +181,8 @@ func (r *frameReader) begin(data mem.BufferSlice) error {
 	return nil
 }
 
-// end checks that the whole frame was read, and that its payload is undamaged. Nothing read from
-// the frame may be used before.
+// end checks that the whole frame was read, and that its payload is intact. Nothing read from the
+// frame may be used before.
 func (r *frameReader) end() error {
 	r.bufs = nil
 	if len(r.hdr) != 0 {

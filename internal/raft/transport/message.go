@@ -21,7 +21,8 @@ const (
 	// KindLeaders spreads a node's knowledge of leaders, as triples of Raft group, term and leader.
 	// Group is 0.
 	KindLeaders
-	// KindFitness tells the leader of a Raft group whether the sender should not lead (multiraft).
+	// KindEligibility tells the leader of a Raft group whether the sender should not lead
+	// (multiraft).
 	KindFitness
 	// KindProof carries checksums of the applied log between the leader of a Raft group and its
 	// followers (partition).
@@ -30,9 +31,9 @@ const (
 	KindAllowance
 	// KindSleep tells the followers of a Raft group that it has nothing to do (multiraft).
 	KindSleep
-	// KindWake ends that.
+	// KindWake wakes a sleeping Raft group.
 	KindWake
-	// KindPulse says that the sending node runs. Group is 0.
+	// KindPulse is a node-level heartbeat. Group is 0.
 	KindPulse
 	// KindLagging says which replicas lack records in the Raft groups that the sender leads
 	// (cluster). Group is 0.
@@ -40,7 +41,8 @@ const (
 	// KindProbe measures the delay of the bulk stream, and KindEcho answers it (health). Group is 0.
 	KindProbe
 	KindEcho
-	// KindHealth has a node's figures, and its verdict on the others (health). Group is 0.
+	// KindHealth has a node's measurements, and its assessment of the other nodes (health). Group
+	// is 0.
 	KindHealth
 	// KindHandover has the locks and delays of share groups from a leader whose term has ended
 	// (partition).

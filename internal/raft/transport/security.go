@@ -15,8 +15,8 @@ import (
 	grpcpeer "google.golang.org/grpc/peer"
 )
 
-// Security encrypts the connections between nodes, and says whose they are. One value belongs to
-// the Server and the Client of a node.
+// Security encrypts and authenticates the connections between nodes with mTLS. The Server and the
+// Client of a node share one value.
 type Security struct {
 	// Server and Client configure TLS. Unless Optional is set, they refuse a peer whose certificate
 	// Node would refuse.
@@ -36,7 +36,8 @@ type Security struct {
 }
 
 // ErrPlaintext says that a peer does not speak TLS.
-var ErrPlaintext = errors.New("the node connects without TLS: start it with --certs-dir, or all nodes with --peer-tls=optional while the cluster changes to TLS")
+var ErrPlaintext = errors.New("the node connects without TLS: start it with --certs-dir, " +
+	"or all nodes with --peer-tls=optional while the cluster changes to TLS")
 
 // unknownNode is the id of a node that has shown no valid certificate.
 const unknownNode = -1
@@ -61,8 +62,8 @@ func certifiedNode(p *grpcpeer.Peer) int32 {
 	return unknownNode
 }
 
-// impostor returns a sentence for the operator if a peer calls itself another node than its
-// certificate says, otherwise "".
+// impostor returns a message for the operator if a peer claims a node id that differs from its
+// certificate's, otherwise "".
 func impostor(p *grpcpeer.Peer, claimed int32) string {
 	if id := certifiedNode(p); id != unknownNode && id != claimed {
 		return fmt.Sprintf("a node that calls itself %d has the certificate of node %d: each node needs its own --certs-dir", claimed, id)
@@ -114,13 +115,13 @@ func (s *Security) Unverified() (n int) {
 	return n
 }
 
-// redialPause is the time between two connections that Renew ends, so that their nodes are not
-// without all of them at once.
+// redialPause is the time between two connections that Renew closes, so that nodes do not lose all
+// connections at once.
 const redialPause = 100 * time.Millisecond
 
-// Renew ends the connections that the certificates of the moment would not allow any more, and
-// those that this node has opened with a certificate that it has replaced. Their links connect
-// again at once. It returns when it is done or ctx has ended.
+// Renew closes the connections that the current certificates no longer allow, and those that this
+// node opened with a certificate that it has since replaced. The nodes reconnect at once. It
+// returns when it is done or ctx has ended.
 func (s *Security) Renew(ctx context.Context) {
 	s.mu.Lock()
 	var old, invalid []*securedConn
@@ -212,7 +213,7 @@ func (c peerCredentials) plaintext(raw net.Conn) (net.Conn, credentials.AuthInfo
 	return c.track(&securedConn{Conn: raw, node: unknownNode}), info, err
 }
 
-// accept finds out whose connection it is.
+// accept identifies the node at the other end of a connection.
 func (c peerCredentials) accept(t *tls.Conn, own []byte) (net.Conn, credentials.AuthInfo, error) {
 	state := t.ConnectionState()
 	id, err := c.Node(state)

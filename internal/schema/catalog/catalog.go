@@ -1,6 +1,6 @@
-// Package catalog is the content of the topic _schemas in memory: the subjects of a schema registry
-// with their versions, configs and modes. It reads the records that Confluent's registry, Karapace
-// and Redpanda write, and makes the records for changes.
+// Package catalog is the in-memory state of the _schemas topic: a schema registry's subjects with their versions,
+// configs and modes. It reads the records that Confluent Schema Registry, Karapace and Redpanda write, and builds the
+// records for changes.
 package catalog
 
 import (
@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// MaxBytes is the size up to which a registry adds to its records.
+	// MaxBytes is the total size of records beyond which the registry adds no more.
 	MaxBytes = 64 << 20
 	// MaxLoaded is the size up to which records are read. Other registries have no limit.
 	MaxLoaded = 2 * MaxBytes
@@ -42,11 +42,11 @@ type Catalog struct {
 	subjects map[string][]*Version // by rising version
 	byID     map[id][]slot
 	byNumber map[int32][]slot       // the same for all contexts together
-	bySum    map[string][]slot      // by GUID, and by Sum if that differs
+	bySum    map[string][]slot      // by GUID, and by Checksum if that differs
 	users    map[slot]map[slot]bool // the versions that name one as a reference
 	settings map[slot]Settings
 	highest  map[string]int32 // id, by context
-	retired  map[id]string    // the typedSum of ids that no version has any more
+	retired  map[id]string    // the typedChecksum of ids that no version has any more
 	stored   map[slot]stored
 	bytes    int
 	usage    map[string]int // the same bytes by subject
@@ -65,7 +65,7 @@ func New() *Catalog {
 	}
 }
 
-// Bytes returns the size of the records that count.
+// Bytes returns the total size of the live records.
 func (c *Catalog) Bytes() int { return c.bytes }
 
 // Subjects returns the sorted names of all subjects, also of those with deleted versions only.
@@ -155,7 +155,7 @@ func (c *Catalog) InAnyContext(name string, number int32) (first *Version) {
 // ByNumber returns the versions of all contexts with an id.
 func (c *Catalog) ByNumber(number int32) []*Version { return c.in(c.byNumber[number]) }
 
-// ByGUID returns the versions of all contexts with a GUID or a Sum.
+// ByGUID returns the versions of all contexts with a GUID or a Checksum.
 func (c *Catalog) ByGUID(guid string) []*Version { return c.in(c.bySum[guid]) }
 
 // Users returns the versions that name v as a reference, with the deleted ones.

@@ -36,7 +36,7 @@ type Record struct{ Key, Value []byte }
 // Settings are the fields of a Config or a Mode. Those of a Catalog never change.
 type Settings map[string]any
 
-// slot is what a key means. Registries have written different bytes for it.
+// slot is the parsed form of a record key. Different registries serialize the same key differently.
 type slot struct {
 	kind, subject string
 	version       int32
@@ -68,15 +68,15 @@ type retirement struct {
 	Of string `json:"of,omitempty"`
 }
 
-// Apply applies the next record of the topic. After an error the record has changed nothing,
-// except that an id in it is not given again.
+// Apply applies the next record of the topic. After an error the record has changed nothing, except that an id in it is
+// not reused.
 func (c *Catalog) Apply(offset int64, r Record) error {
 	if c.bytes > MaxLoaded {
 		return ErrTooLarge
 	}
 	var k key
 	if err := json.Unmarshal(r.Key, &k); err != nil {
-		return fmt.Errorf("the key is none of a schema registry: %w", err)
+		return fmt.Errorf("the key is not a schema registry key: %w", err)
 	}
 	s := slot{kind: k.Kind, version: k.Version}
 	if k.Subject != nil {
@@ -259,8 +259,8 @@ func (i id) slot() slot {
 	return slot{kind: noopKind, subject: fmt.Sprint(i.context, retiredPrefix, i.number)}
 }
 
-// Remove returns the records that delete some versions of one subject for good, and keep their ids
-// from being given again.
+// Remove returns the records that delete some versions of one subject permanently, and keep their ids from being
+// reused.
 func (c *Catalog) Remove(versions []*Version) (out []Record) {
 	for _, v := range versions {
 		out = append(out, put(idOf(v).slot(), retirement{v.ID, v.typedSum(), v.Subject}))

@@ -41,7 +41,7 @@ type Reference struct {
 // Type returns the language of the text.
 func (v *Version) Type() schema.Type { return cmp.Or(v.SchemaType, schema.Avro) }
 
-// Tidy gives the parts that can be written in several ways one form.
+// Normalize gives a canonical form to the fields that can be written in several ways.
 func (v *Version) Tidy() {
 	if v.SchemaType == schema.Avro {
 		v.SchemaType = ""
@@ -63,7 +63,7 @@ func sorted(object json.RawMessage) json.RawMessage {
 	return Marshal(fields)
 }
 
-// Marshal returns the JSON of a value that always has some, without escapes for HTML.
+// Marshal returns the JSON of a value whose encoding can't fail, without HTML escaping.
 func Marshal(v any) []byte {
 	var out bytes.Buffer
 	e := json.NewEncoder(&out)
@@ -72,13 +72,13 @@ func Marshal(v any) []byte {
 	return bytes.TrimSpace(out.Bytes())
 }
 
-// Same reports whether two tidy versions have the same schema, and so may have the same id.
+// Same reports whether two normalized versions have the same schema, and so may have the same id.
 func (v *Version) Same(o *Version) bool {
 	return v.Text == o.Text && v.SchemaType == o.SchemaType && slices.Equal(v.References, o.References) &&
 		bytes.Equal(v.Metadata, o.Metadata) && bytes.Equal(v.RuleSet, o.RuleSet)
 }
 
-// Sum returns the MD5 of text, references, metadata and rules in the form of a GUID.
+// Checksum returns the MD5 of text, references, metadata and rules in the form of a GUID.
 func (v *Version) Sum() string {
 	b := []byte(v.Text)
 	for _, r := range v.References {
@@ -87,7 +87,7 @@ func (v *Version) Sum() string {
 	return uuid.UUID(md5.Sum(append(append(b, v.Metadata...), v.RuleSet...))).String()
 }
 
-// typedSum also tells apart schemas of different types with one text.
+// typedChecksum also tells apart schemas of different types with one text.
 func (v *Version) typedSum() string { return v.Sum() + string(v.SchemaType) }
 
 // Property returns a property of the metadata, empty if there is none.

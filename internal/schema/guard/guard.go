@@ -1,10 +1,9 @@
-// Package guard checks the batches of topics that demand a schema (config.Guards). Such a topic
-// stores only records that are null, or carry the id or the GUID of a version of its subject.
+// Package guard implements broker-side schema validation (config.Guards). A validated topic stores only records that
+// are null, or carry the id or the GUID of a version of its subject.
 //
-// The node that a producer is connected to reads each batch once, and collects the schemas that its
-// records name. The registry says which of them the subject lacks, mostly from its cache. The verdict
-// then goes to the partition with the batch, because only the partition's leader knows whether the
-// batch is the retry of a stored one.
+// The node that a producer is connected to reads each batch once, and collects the schemas that its records refer to.
+// The registry says which of them the subject lacks, mostly from its cache. The result then goes to the partition with
+// the batch, because only the partition's leader knows whether the batch is a retry of a stored one.
 package guard
 
 import (
@@ -30,13 +29,12 @@ var headers = [2]string{"__key_schema_id", "__value_schema_id"}
 // Lookup returns those of some claims that are false. With an error, it could not find out.
 type Lookup func([]Claim) (denied []Claim, err error)
 
-// Applies reports whether a topic demands a schema.
+// Applies reports whether a topic has schema validation enabled.
 func Applies(t *metadata.Topic) bool {
 	return config.Guards[0].On(t.Configs) || config.Guards[1].On(t.Configs)
 }
 
-// Check returns the verdict on a batch for a topic. The error is that of lookUp, which is called at
-// most once.
+// Check validates a batch for a topic. The error is that of lookUp, which is called at most once.
 func Check(t *metadata.Topic, batch []byte, lookUp Lookup) (*partition.Verdict, error) {
 	c := &check{parts: guardedParts(t)}
 	surveyed, err := record.Survey(batch, record.MaxInflated, headers, c.collect)
@@ -71,7 +69,7 @@ type part struct {
 	last    *use // is mostly that of the next record too
 }
 
-// use has the numbers of the first records whose part names a schema.
+// use has the indexes of the first records whose key or value refers to one schema.
 type use struct {
 	ref     Ref
 	records []int32
@@ -103,14 +101,14 @@ func (c *check) collect(i int32, heads *record.Heads) {
 		}
 		var ref Ref
 		if !ref.read(frame) {
-			c.addFault(p, i, "carries no schema's id: write it with a serializer for the schema registry")
+			c.addFault(p, i, "has no schema id: write it with a serializer for the schema registry")
 			continue
 		}
 		if p.last == nil || p.last.ref != ref {
 			p.last = c.useOf(p, ref)
 		}
 		if p.last == nil {
-			c.addFault(p, i, "names one schema more than a batch may: send smaller batches")
+			c.addFault(p, i, "exceeds the limit of distinct schemas in a batch: send smaller batches")
 		} else if len(p.last.records) < maxFaults {
 			p.last.records = append(p.last.records, i)
 		}
@@ -141,7 +139,7 @@ func (c *check) deny(claims []Claim) {
 			if use == nil || p.subject != claim.Subject {
 				continue
 			}
-			fault := fmt.Sprintf("names the schema %v, which is no version of %v", claim.Ref, claim.Subject)
+			fault := fmt.Sprintf("names the schema %v, which is not a version of %v", claim.Ref, claim.Subject)
 			for _, i := range use.records {
 				c.addFault(&p, i, fault)
 			}

@@ -52,7 +52,7 @@ func TestWhichRecordsPass(t *testing.T) {
 		{"an empty value", nil, []byte{}, nil, "the value carries no"},
 		{"a short frame", framed(1)[:4], nil, nil, "the key carries no"},
 		{"a short GUID", nil, byGUID[:16], nil, "the value carries no"},
-		{"the id of the key", framed(1), framed(1), nil, "the value names the schema 1, which is no version of the subject t-value"},
+		{"the id of the key", framed(1), framed(1), nil, "the value names the schema 1, which is not a version of the subject t-value"},
 		{"a header that overrides the frame", nil, framed(2), framed(9), "the value names the schema 9"},
 		{"two faults", framed(8), framed(9), nil, "the key names the schema 8"},
 	}

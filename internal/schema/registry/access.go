@@ -25,8 +25,8 @@ type Permissions struct {
 	Audit     *auth.Audit
 }
 
-// User returns a name, never empty, that all requests of one user have. Clients without a login are
-// told apart by their addresses.
+// User returns a name, never empty, that all requests of one user have. Unauthenticated clients are told apart by their
+// addresses.
 func (p Permissions) User() string {
 	if p.Principal == "" || p.Principal == auth.Anonymous {
 		return p.Host.String()
@@ -102,7 +102,7 @@ func (p Permissions) checkImports(subjects []string) error {
 	return nil
 }
 
-// enforce logs a decision. It returns an error for a refusal, unless the ACLs are on trial.
+// enforce logs a decision. It returns an error for a refusal, unless the ACLs are in trial (audit-only) mode.
 func (p Permissions) enforce(allowed bool, op auth.Operation, kind auth.ResourceType, name string) error {
 	attempt := auth.Attempt{
 		Principal: p.Principal, Host: p.Host, Operation: op.String(), Resource: kind.String(), Name: name,
@@ -177,7 +177,7 @@ func (p Permissions) checkAny(subjects []string) error {
 	if len(subjects) == 0 || p.readsAny(subjects) {
 		return nil
 	}
-	// This logs the refusal, and lets the request pass if the ACLs are on trial.
+	// This logs the refusal, and lets the request pass if the ACLs are in trial (audit-only) mode.
 	if err := p.authorize(permission{auth.Read, subjects[0]}); err != nil {
 		return refuse(forbidden, "%s may read no subject that has this schema", p.Principal)
 	}

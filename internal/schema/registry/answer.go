@@ -8,8 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 )
 
-// answer is what the leader tells the node that a client has asked. Nodes of different releases
-// exchange it, so its JSON may only get optional fields.
+// answer is the leader's response to the node that received the client's request. Nodes of different releases exchange
+// it, so its JSON may only get optional fields.
 type answer struct {
 	Refusal *Refusal `json:"Refusal,omitempty"`
 	// RetryReason, if set, says why the leader could not answer.

@@ -208,7 +208,7 @@ func (n *referenceCount) UnmarshalJSON(list []byte) error {
 }
 
 func (c *call) decodeBody(into any) error {
-	expected := "an object of JSON"
+	expected := "a JSON object"
 	if c.Method == "POST" {
 		expected = `{"schema": "TEXT"}, with the schema as a string`
 	}

@@ -17,20 +17,21 @@ import (
 	"github.com/chronik-go/chronik/internal/schema/guard"
 )
 
-// This file answers package guard on the node of a producer. verify.go has the leader's part.
+// This file serves the lookups of schema validation (package guard) on the node that a producer is connected to.
+// verify.go has the leader's part.
 
-// maxProofs bounds the true claims that a node remembers.
+// maxCachedClaims bounds the confirmed claims that a node caches.
 const maxProofs = 32 << 10
 
-// proofs has the claims that the leader has confirmed. They do not expire, so that they hold while
-// there is no leader. Instead they are verified again in the background.
+// claimCache has the claims that the leader has confirmed. They do not expire, so that they hold while there is no
+// leader. Instead they are verified again in the background.
 type proofs struct {
 	mu       sync.RWMutex
 	topic    uuid.UUID              // the id of the topic _schemas that they come from
 	subjects map[guard.Claim]string // the subject that makes a claim true, without its context
 }
 
-// lacking returns the claims without a proof from a topic, which may be nil.
+// lacking returns the claims that are not cached for the given _schemas topic, which may be nil.
 func (p *proofs) lacking(topic *metadata.Topic, claims []guard.Claim) (out []guard.Claim) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
@@ -82,7 +83,7 @@ func (r *Registry) Deny(ctx context.Context, claims []guard.Claim, timeout time.
 	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, timeout)
 	defer cancel()
 	if topic == nil {
-		// A request would create the topic, which is in the way of a move from another registry.
+		// A request would create the topic, which would block a migration from another registry.
 		img, err := r.cfg.LatestImage(ctx)
 		if err != nil {
 			return nil, err
@@ -115,14 +116,14 @@ func (r *Registry) askToVerify(ctx context.Context, claims []guard.Claim) (subje
 	return subjects, nil
 }
 
-// keepReviewing runs until the registry is closed.
+// keepRevalidating runs until the registry is closed.
 func (r *Registry) keepReviewing() {
 	for clock.Sleep(r.ctx, r.cfg.Clock, cacheAge/2) == nil {
 		r.review()
 	}
 }
 
-// review forgets the proofs whose versions have been deleted permanently.
+// revalidate evicts the claims whose versions have been deleted permanently.
 func (r *Registry) review() {
 	r.proofs.mu.RLock()
 	from := r.proofs.topic
@@ -139,7 +140,7 @@ func (r *Registry) review() {
 		}
 		subjects, err := r.askToVerify(r.ctx, exact)
 		if err != nil {
-			return // The proofs hold until the next review.
+			return // The claims stay cached until the next attempt.
 		}
 		r.proofs.update(from, claims, subjects)
 	}

@@ -143,7 +143,7 @@ func (l *leader) hidesImportsOf(v *catalog.Version) bool {
 	return err != nil || slices.ContainsFunc(imported, func(subject string) bool { return !l.may.lists(subject) })
 }
 
-// skip notes a version that can't be parsed. It must not keep its subject from going on.
+// skip notes a version that can't be parsed. It must not block new versions of its subject.
 func (n *candidate) skip(v *catalog.Version, why error) {
 	if n.call.leader.hidesImportsOf(v) {
 		why = fmt.Errorf("the stored version %d %w: %s", v.Version, errUnreadable, detailsHidden)

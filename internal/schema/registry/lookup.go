@@ -72,8 +72,8 @@ func (n *candidate) parseAndFind(among []*catalog.Version) (*catalog.Version, er
 	return n.findEquivalent(among)
 }
 
-// findEquivalent returns the last of some versions that has the parsed candidate in another spelling,
-// or nil. A version with the same normal form is preferred to one with only the same essence.
+// findEquivalent returns the last of some versions that has the parsed candidate in another spelling, or nil. A version
+// with the same normal form is preferred to one with only the same loose hash.
 func (n *candidate) findEquivalent(among []*catalog.Version) (found *catalog.Version, err error) {
 	if len(among) == 0 {
 		return nil, nil
@@ -161,10 +161,10 @@ func sortedByName(references []catalog.Reference) []catalog.Reference {
 	return slices.SortedFunc(slices.Values(references), byName)
 }
 
-// fingerprint tells whether a stored version has the same schema as a posted one. That of a version
-// which can't be parsed has only its words.
+// fingerprint tells whether a stored version has the same schema as a posted one. That of a version which can't be
+// parsed has only the hash of its tokens.
 type fingerprint struct {
-	normal, essence, words [sha256.Size]byte // the sums of package schema
+	normal, essence, words [sha256.Size]byte // see schema.Schema.Normal, LooseHash and schema.TokenHash
 	// foreign says that another registry has printed the text, which may have changed its order.
 	foreign bool
 	// sorted says that the text is normalized, here or by another registry, so its first order is lost.
@@ -188,8 +188,8 @@ type fingerprintKey struct {
 // fingerprints of deleted versions.
 const maxFingerprints = 100_000
 
-// of returns the fingerprint of a stored version. With resolved it has only the essence, with the
-// references written out.
+// of returns the fingerprint of a stored version. With resolved it has only the loose hash, with the references written
+// out.
 func (f *fingerprints) of(l *leader, v *catalog.Version, resolved bool) (fingerprint, error) {
 	key := fingerprintKey{catalog.ContextOf(v.Subject), v.SchemaType, v.GUID, resolved}
 	if known, ok := f.known.Load(key); ok {

@@ -31,7 +31,7 @@ const (
 var (
 	errLarge = errors.New("the request needs the large parser")
 	errBusy  = errors.New("the registry is busy")
-	// errUnreadable says that a stored version can't be parsed. Another registry may have taken it.
+	// errUnreadable says that a stored version can't be parsed. Another registry may have accepted it.
 	errUnreadable = errors.New("can't be read")
 )
 

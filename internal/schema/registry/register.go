@@ -204,7 +204,7 @@ func decideStorage(all *catalog.Catalog, v *catalog.Version) (decision, error) {
 	if v.ID < 0 || v.Version < 0 { // One of them has overflowed.
 		return decision{}, refuse(notPermitted, "ids and versions end at %d: use another context", math.MaxInt32)
 	}
-	// Different schemas can have the same sum, because it leaves out the type, and MD5 has collisions.
+	// Different schemas can have the same checksum, because it leaves out the type, and MD5 has collisions.
 	for guidTaken(all, v) {
 		v.GUID = uuid.NewSHA1(uuid.Nil, []byte(v.GUID+v.Text)).String()
 	}
@@ -227,7 +227,7 @@ func guidTaken(all *catalog.Catalog, v *catalog.Version) bool {
 func checkCapacity(all *catalog.Catalog, r catalog.Record) error {
 	if all.Bytes()+len(r.Key)+len(r.Value) > catalog.MaxBytes {
 		return refuse(notPermitted,
-			"the registry holds at most %d MiB: delete versions for good that no record needs", catalog.MaxBytes>>20)
+			"the registry holds at most %d MiB: permanently delete versions that no record needs", catalog.MaxBytes>>20)
 	}
 	return nil
 }

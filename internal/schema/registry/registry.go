@@ -1,19 +1,20 @@
-// Package registry is a schema registry with Confluent's REST API. Its state is the topic _schemas,
-// whose leader decides. An id means one schema for ever, and every node finds an answered one.
+// Package registry is a schema registry with Confluent's REST API. Its state is the topic _schemas, whose leader
+// handles all writes. An id is never reused for another schema, and every node can resolve an id once it has been
+// returned to a client.
 //
 // A request takes these steps:
 //
-//  1. The node that the client has asked finds the route, and checks the client's permissions
-//     (Registry.Serve). It answers from its cache only if the request names a schema by its id.
-//  2. It makes sure that the topic is the registry's, and sends the request to the topic's leader.
-//     While there is none, it waits: older clients take an error as final.
-//  3. The leader parses and compares schemas without a lock. Then it decides under the lock, one
-//     write at a time, and begins again if the subject has changed meanwhile.
-//  4. The answer leaves the leader when a quorum has confirmed it (coord.Ask).
+//  1. The node that receives the request finds the route, and authorizes the client (Registry.Serve). It answers from
+//     its cache only if the request names a schema by its id.
+//  2. It makes sure that the topic is the registry's, and sends the request to the topic's leader. While there is none,
+//     it waits: older clients take an error as final.
+//  3. The leader parses and compares schemas without a lock. Then it decides under the lock, one write at a time, and
+//     begins again if the subject has changed meanwhile.
+//  4. The leader responds once a quorum has confirmed it (coord.Ask).
 //  5. The first node removes from it what the client may not see.
 //
-// What a write changes is decided by a function from the catalog to a decision, which does no I/O:
-// see delete.go, register.go and settings.go.
+// What a write changes is decided by a function from the catalog to a decision, which does no I/O: see delete.go,
+// register.go and settings.go.
 //
 // The package opens no port, and waits through package clock, so the simulator runs it.
 package registry
@@ -102,7 +103,7 @@ type Registry struct {
 	proofs                    proofs
 
 	start       sync.Once // starts the loader with the first request
-	startReview sync.Once // starts the review of proofs with the first lookup
+	startReview sync.Once // starts the revalidation of cached claims with the first lookup
 	workers     clock.Group
 	ctx         context.Context
 	cancel      context.CancelFunc
@@ -174,7 +175,7 @@ func (r *Registry) Serve(ctx context.Context, req Request, may Permissions) (sta
 
 func (r *Registry) serve(ctx context.Context, req Request, may Permissions) ([]byte, error) {
 	if req.Method == verifyMethod {
-		return nil, refuse(badMethod, "the registry has no call with the method %s", req.Method)
+		return nil, refuse(badMethod, "the registry has no endpoint with the method %s", req.Method)
 	}
 	if req.Method == "HEAD" {
 		req.Method = "GET" // The HTTP server drops the body.
@@ -271,7 +272,7 @@ func (r *Registry) leaderNode() int32 {
 	return node
 }
 
-// endpoint keeps HTML, because the items of a list go to the client as they arrive.
+// endpoint does not escape HTML, because the items of a list go to the client as they arrive.
 func (r *Registry) endpoint() rpc.Endpoint[Request, answer] {
 	return rpc.Endpoint[Request, answer]{
 		Method: rpc.MethodRegistry, Node: r.cfg.Node, Peers: r.cfg.Peers, Serve: r.serveForwarded, KeepHTML: true,

@@ -77,7 +77,7 @@ func findRoute(req Request, segments []string) (r *route, pattern []string, err 
 		}
 		code = badMethod
 	}
-	return nil, nil, refuse(code, "the registry has no call %.20s %.300s; a / in a subject is written %%2F",
+	return nil, nil, refuse(code, "the registry has no endpoint %.20s %.300s; a / in a subject is written %%2F",
 		req.Method, req.Path)
 }
 

@@ -5,13 +5,13 @@ import (
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 )
 
-// shareFactor is how many times the free space the subjects of one user may take. So a user gets at
-// most three quarters of the space that the others have left.
+// shareFactor limits the subjects of one user to this multiple of the free space. So a user gets at most three quarters
+// of the space that the others have left.
 const shareFactor = 3
 
-// withinShare returns the change that refuses the records of another one if they exceed the client's
-// share of a capacity, in bytes. The ACLs say which subjects are the client's: those that it may
-// change. A client that may alter the cluster has no share.
+// withinShare wraps a change, and rejects its records if they exceed the client's share of a capacity, in bytes. The
+// ACLs say which subjects are the client's: those that it may change. A client that may alter the cluster has no such
+// quota.
 func (p Permissions) withinShare(capacity int, decide change) change {
 	return func(all *catalog.Catalog) (decision, error) {
 		d, err := decide(all)
@@ -33,7 +33,7 @@ func (p Permissions) withinShare(capacity int, decide change) change {
 		}
 		if own > share {
 			return decision{}, refuse(notPermitted, "the subjects that %s may change have %d KiB, and the rest of the "+
-				"registry is kept for other users: delete versions for good that no record needs", p.Principal, own>>10)
+				"registry is kept for other users: permanently delete versions that no record needs", p.Principal, own>>10)
 		}
 		return d, nil
 	}

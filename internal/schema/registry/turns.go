@@ -8,9 +8,9 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
-// Turns lets a number of requests do something at a time, and fewer of one user. A request first
-// waits among those of its user, and then among all. So a user with many requests delays another one
-// by no more than PerUser turns. The exported fields must be set, and never change.
+// Turns is a fair semaphore. It admits Total requests at a time, and PerUser of any one user. A request first waits
+// among those of its user, and then among all. So a user with many requests delays another one by no more than PerUser
+// turns. The exported fields must be set, and never change.
 type Turns struct {
 	Clock          clock.Clock
 	Total, PerUser int

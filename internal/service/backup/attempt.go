@@ -11,8 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
-// progressTimeoutTicks is after how many ticks without progress a backup fails. That is longer
-// than the default of transaction.max.timeout.ms, so pinInOrder outwaits an open transaction.
+// progressTimeoutTicks is after how many ticks without progress a backup fails. That is longer than the default of
+// transaction.max.timeout.ms, so pinInOrder can wait for an open transaction to end.
 const progressTimeoutTicks = 1200
 
 var (
@@ -20,16 +20,16 @@ var (
 	errAbandoned = errors.New("the backup was deleted, or another node makes it")
 )
 
-// attempt is one node's try at a backup. After a change of the controller, the next attempt pins
-// all lists again, and finds most records uploaded.
+// attempt is one node's attempt at a backup. After a controller change, the next attempt pins all object lists again,
+// and finds most records already uploaded.
 type attempt struct {
 	*Service
 	backup objformat.Backup
 	number int64 // tier.Request.Attempt
 }
 
-// complete pins the lists for a backup that has begun, and marks it as done or as failed. After an
-// error the backup is still begun, and the next attempt goes on with it.
+// complete pins the partitions' object lists for a backup that has begun, and marks it as done or failed. After an
+// error the backup stays in the state Begun, and the next attempt continues it.
 func (s *Service) complete(ctx context.Context, b objformat.Backup) error {
 	s.log.Info("a backup begins", "backup", b.Name)
 	a := &attempt{Service: s, backup: b}

@@ -13,8 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/service/tier"
 )
 
-// blockedCutTicks is for how many ticks an obstacle may stop all progress while partitions keep
-// their cuts. Then the round is given up, so that their retention and compaction go on.
+// blockedCutTicks is for how many ticks a blocked partition may stall a round while the partitions keep their cuts
+// (tier.Cut). Then the round is abandoned, so that their retention and compaction can resume.
 const blockedCutTicks = 60
 
 // answers are the last statuses of partitions, by Raft group.
@@ -74,7 +74,7 @@ type waiting struct {
 	left      int
 	idleTicks int    // since the last progress
 	mixed     bool   // the cluster has an older node
-	lost      string // why the first lost cut is lost, or empty
+	lost      string // the reason for the first lost cut, or empty
 	obstacle  string // the first one, or empty
 }
 

@@ -1,11 +1,13 @@
-// Package backup does the work in the bucket that concerns a whole cluster: it claims the bucket,
-// saves the metadata, makes backups, clears deleted topics away, and restores clusters and topics.
-// The node that leads the metadata does it. All its state is in the bucket, so a backup outlives
-// the loss of any nodes.
+// Package backup runs the cluster-wide tasks in object storage: it claims the bucket, saves the metadata, takes
+// backups, deletes the objects of deleted topics, and restores clusters and topics. The controller's node runs them.
+// All state is in the bucket, so a backup survives the loss of any nodes.
 //
-// The decisions are functions that do no I/O: decideClaim says who owns the bucket, decideSchedule
-// which backups begin and expire, waiting.check and decideRetry when a backup tries again or fails,
-// and decideTidy and clearable which deleted topics lose their objects.
+// A backup consists of a manifest and one pin per partition. A pin is a copy of the partition's object list, which
+// protects those objects from garbage collection.
+//
+// The decisions are functions that do no I/O: decideClaim says who owns the bucket, decideSchedule which backups begin
+// and expire, waiting.check and decideRetry when a backup retries or fails, and decideCleanup and clearable which
+// deleted topics lose their objects.
 package backup
 
 import (
@@ -42,7 +44,7 @@ type Config struct {
 	EarlierGroups func() bool
 }
 
-// Service is a node's part in that work. It is safe for concurrent use.
+// Service runs a node's backup and restore tasks. It is safe for concurrent use.
 type Service struct {
 	Config
 	store objstore.Store
@@ -53,7 +55,7 @@ type Service struct {
 	keepUntil time.Time  // no backup expires before it; only followSchedule uses it
 
 	mu       sync.Mutex
-	failures map[string]error // by the name of a duty
+	failures map[string]error // by the name of a task
 	running  objformat.Backup // the backup that this node is making, with its Note
 }
 
@@ -68,12 +70,11 @@ func New(cfg Config) *Service {
 	}
 }
 
-// duty is work that the leader of the metadata repeats.
+// periodicTask is a task that the controller's node repeats.
 type duty struct {
 	name  string        // appears in logs and in the status
 	every time.Duration // the pause after a success
-	// whileUnusable says that the duty runs only while the bucket can't be used. All others run
-	// only while it can.
+	// whileUnusable says that the task runs only while the bucket can't be used. All others run only while it can.
 	whileUnusable bool
 	do            func(context.Context) error
 }
@@ -92,7 +93,7 @@ func (s *Service) Run(ctx context.Context) {
 	g.Wait()
 }
 
-// repeat does a duty at its intervals until ctx ends. After a failure it tries again with growing pauses.
+// repeat runs a task at its intervals until ctx ends. After a failure it retries with exponential backoff.
 func (s *Service) repeat(ctx context.Context, d duty) {
 	var due time.Time
 	backoff := s.Tier.Tick
@@ -117,12 +118,12 @@ func (s *Service) repeat(ctx context.Context, d duty) {
 	}
 }
 
-// recordOutcome keeps the outcome of a duty for reports. Of consecutive failures it logs the first.
+// recordOutcome keeps the outcome of a task for reports. Of consecutive failures it logs the first.
 func (s *Service) recordOutcome(ctx context.Context, d duty, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil && s.failures[d.name] == nil && ctx.Err() == nil {
-		s.log.Warn("the cluster's work in the bucket fails; it is tried again", "work", d.name, "error", err)
+		s.log.Warn("a cluster-wide object storage task failed; retrying", "work", d.name, "error", err)
 	}
 	s.failures[d.name] = err
 }

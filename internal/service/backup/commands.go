@@ -44,7 +44,7 @@ func (s *Service) awaitBackups(ctx context.Context) ([]objformat.Backup, error) 
 	defer cancel()
 	state := s.Tier.Refresh(limited)
 	for errors.Is(state.Err, tier.ErrUnclaimed) {
-		// The controller does the same, but only an own claim tells the client why it fails.
+		// The controller claims it too, but only a claim by this node can tell the client why it fails.
 		if err := s.claim(ctx, false); err != nil {
 			return nil, err
 		}
@@ -80,7 +80,7 @@ func decideCreate(name string, all []objformat.Backup) (replaced []objformat.Bac
 	return named, nil
 }
 
-// createBackup begins a backup. The leader of the metadata completes it.
+// createBackup begins a backup. The controller completes it.
 func (s *Service) createBackup(ctx context.Context, name string, all []objformat.Backup) error {
 	replaced, err := decideCreate(name, all)
 	if err != nil {
@@ -123,7 +123,7 @@ func (s *Service) mark(ctx context.Context, b objformat.Backup, state objformat.
 	return objformat.Put(ctx, s.store, b.Key(state), document)
 }
 
-// remove deletes backups, and tells the nodes. Sweeps and tidy delete the objects that they leave.
+// remove deletes backups, and tells the nodes. Sweeps and cleanUp delete the objects that they leave.
 func (s *Service) remove(ctx context.Context, backups []objformat.Backup) error {
 	if len(backups) == 0 {
 		return nil

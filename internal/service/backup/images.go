@@ -108,8 +108,8 @@ func (s *Service) replaceImage(ctx context.Context, last int64, now time.Time) e
 	return objformat.Prune(ctx, s.store, objformat.Images, last) // The last one stays, because a restore may be reading it.
 }
 
-// savedTopics returns the topics of a saved image. It returns none for the number 0, and for a
-// damaged image, which must not keep a new one from being saved.
+// savedTopics returns the topics of a saved image. It returns none for the number 0, and for a corrupt image, which
+// must not keep a new one from being saved.
 func (s *Service) savedTopics(ctx context.Context, number int64) ([]objformat.Topic, error) {
 	if number == 0 {
 		return nil, nil

@@ -10,7 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
-// This file makes the backups of clusters with nodes of release 0.4.0, which can't fix a moment.
+// This file takes the backups of clusters with nodes of release 0.4.0, which don't support point-in-time backups.
 
 // mixed reports whether the cluster has such a node.
 func (s *Service) mixed() bool { return !s.Controller.AllSpeak(transport.MomentVersion) }

@@ -16,28 +16,28 @@ import (
 )
 
 const (
-	// firstHold is how long nodes wait for their release in the first round.
+	// firstHold is the longest that nodes pause their proposals in the first round.
 	firstHold = 250 * time.Millisecond
 	// A pass of uploads that has taken longPassTicks is followed by another, up to maxPasses, so
 	// that little is left to upload while the partitions keep their cuts.
 	longPassTicks = 30
 	maxPasses     = 3
-	// maxPauseTicks bounds the pause after a void round.
+	// maxPauseTicks bounds the pause after an invalidated round.
 	maxPauseTicks = 30
-	// minRounds is how many rounds must be void before a backup fails, however long they take.
+	// minRounds is how many rounds must be invalidated before a backup fails, however long they take.
 	minRounds = 5
 )
 
-// errVoid is matched by the errors that another round can overcome.
-var errVoid = errors.New("its moment was lost")
+// errRoundInvalid matches the errors that invalidate a round's point in time. Another round may succeed.
+var errVoid = errors.New("its point in time was invalidated")
 
-// retry says how a backup goes on after a void round.
+// retry says how a backup goes on after an invalidated round.
 type retry struct {
 	giveUp      bool
 	pause, hold time.Duration
 }
 
-// decideRetry is given the number of void rounds, and the time since the end of the first one.
+// decideRetry is given the number of invalidated rounds, and the time since the end of the first one.
 func decideRetry(void int, since, tick time.Duration) retry {
 	if void >= minRounds && since > progressTimeoutTicks*tick {
 		return retry{giveUp: true}
@@ -48,8 +48,8 @@ func decideRetry(void int, since, tick time.Duration) retry {
 	}
 }
 
-// pinCluster pins all topics at one moment, in as many rounds as that takes. While the cluster has
-// older nodes, it pins them one after the other.
+// pinCluster pins all topics at one point in time, in as many rounds as that takes. While the cluster has older nodes,
+// it pins them one after the other.
 func (a *attempt) pinCluster(ctx context.Context) (result, error) {
 	next := retry{hold: firstHold}
 	var firstVoid time.Time
@@ -65,7 +65,7 @@ func (a *attempt) pinCluster(ctx context.Context) (result, error) {
 		if next.giveUp {
 			return result{}, fmt.Errorf("%w in %d rounds; %v", errStuck, void, err)
 		}
-		a.log.Info("a backup chooses another moment", "backup", a.backup.Name, "reason", err)
+		a.log.Info("retrying a backup at a new point in time", "backup", a.backup.Name, "reason", err)
 		if err := a.pause(ctx, next.pause, "it tries again, because "+err.Error()); err != nil {
 			return result{}, err
 		}
@@ -115,8 +115,8 @@ func (a *attempt) uploadAhead(ctx context.Context) error {
 	return nil
 }
 
-// fixMoment reads the metadata while all nodes that lead partitions hold their proposals back. That
-// read is the backup's moment. It also returns the ids of the holds, by node.
+// fixPointInTime reads the metadata while all nodes that lead partitions pause their proposals. That read is the
+// backup's point in time. It also returns the ids of the pauses (holds), by node.
 func (a *attempt) fixMoment(ctx context.Context, limit time.Duration) (*metadata.Image, map[int32]int64, error) {
 	nodes := slices.Sorted(maps.Keys(a.byLeader(allGroups(a.Tier.Image()))))
 	limited, cancel := clock.WithTimeout(ctx, a.clock, limit)

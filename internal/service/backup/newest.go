@@ -10,8 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
-// A cluster that goes back in time saves images and lists that hide the newest ones in its bucket.
-// The functions of this file first keep that newest state as a backup.
+// A cluster that is rolled back to an older state saves metadata images and object lists that supersede the newest ones
+// in its bucket. The functions of this file first preserve that newest state as a backup.
 
 // keepBeforeTakeOver keeps the newest state of the bucket's last owner, if this cluster is restored
 // from a backup. It runs after the claim, and before any node of this cluster saves a list.
@@ -87,7 +87,7 @@ func forgottenTopics(saved []objformat.Topic, img *metadata.Image) []string {
 	return names
 }
 
-// newestOrNone returns the newest image in the bucket, or zero if that is missing or damaged.
+// newestOrNone returns the newest image in the bucket, or zero if that is missing or corrupt.
 func (s *Service) newestOrNone(ctx context.Context) (objformat.Manifest, error) {
 	m, err := objformat.ManifestOf(ctx, s.store, objformat.Newest)
 	if errors.Is(err, objformat.ErrNoBackup) || errors.Is(err, objformat.ErrDamaged) {
@@ -98,9 +98,9 @@ func (s *Service) newestOrNone(ctx context.Context) (objformat.Manifest, error) 
 
 // keepNewest makes a backup of an image and its topics' newest lists, unless one with the name exists.
 //
-// The object that lists the backup is written last, so that no controller finds it begun and completes
-// it with present records. Sweeps would delete the pins until then, but a new leader sweeps nothing
-// for tier.Limits.Grace. For that time tidy leaves the manifest alone too.
+// The object that lists the backup is written last, so that no controller finds it begun and completes it with present
+// records. Sweeps would delete the pins until then, but a new leader sweeps nothing for tier.Limits.Grace. For that
+// time cleanUp leaves the manifest alone too.
 func (s *Service) keepNewest(ctx context.Context, name string, m objformat.Manifest) error {
 	all, _, err := objformat.ListBackups(ctx, s.store)
 	if err != nil || slices.ContainsFunc(all, func(b objformat.Backup) bool { return b.Name == name }) {
@@ -131,8 +131,8 @@ func (s *Service) keepNewest(ctx context.Context, name string, m objformat.Manif
 // pinNewestList copies the newest list of a folder for a backup, if there is one, and sets pin.
 func (s *Service) pinNewestList(ctx context.Context, b objformat.Backup, f objformat.Folder, pin *objformat.Pin) error {
 	saved, name, err := objformat.NewestList(ctx, s.store, f)
-	if errors.Is(err, objformat.ErrDamaged) { // It must not keep a sound backup from being restored.
-		s.log.Warn("a partition's newest list is damaged, and is left out of a backup", "backup", b.Name, "error", err)
+	if errors.Is(err, objformat.ErrDamaged) { // It must not keep an intact backup from being restored.
+		s.log.Warn("a partition's newest object list is corrupt, and is left out of a backup", "backup", b.Name, "error", err)
 		return nil
 	}
 	if err != nil || name == "" {

@@ -40,7 +40,7 @@ func (s *Service) Restore(ctx context.Context, waitsFor func(string)) error {
 		waitsFor("the restore, which needs all nodes, each with --restore")
 		if err != nil && err.Error() != logged {
 			logged = err.Error()
-			s.log.Warn("the restore fails; it is tried again", "error", err)
+			s.log.Warn("the restore failed; retrying", "error", err)
 		}
 		if err := clock.Sleep(ctx, s.clock, s.Tier.Tick/4); err != nil {
 			return err
@@ -88,9 +88,8 @@ func (r *clusterRestore) source() *objformat.Cache {
 	return r.Tier.Cache
 }
 
-// readyToRestore reports whether a node restores the metadata now. It must lead them, and all nodes
-// must have registered, because their racks decide where the replicas go. A cluster that has
-// topics of its own is never restored.
+// readyToRestore reports whether a node restores the metadata now. It must be the controller, and all nodes must have
+// registered, because their racks decide where the replicas go. A cluster that has topics of its own is never restored.
 func readyToRestore(img *metadata.Image, leads bool) (bool, error) {
 	if img.Bucket.Restored {
 		return false, nil

@@ -24,7 +24,7 @@ func (s *Service) restoreTopic(ctx context.Context, cmd adminapi.BucketCommand) 
 		return err
 	}
 	if cmd.From == "" {
-		// Renewing the note of a deleted topic keeps its objects while they are copied.
+		// Renewing the deletion marker of a deleted topic keeps its objects while they are copied.
 		if err := s.noteDeleted(ctx, t); err != nil {
 			return err
 		}
@@ -110,19 +110,19 @@ func (s *Service) findDeleted(ctx context.Context, img *metadata.Image, nameOrID
 	}
 	now := s.clock.Now()
 	var deleted []objformat.Deleted
-	for _, t := range deletedTieredTopics(newest.Topics, img) { // These may have no note yet.
+	for _, t := range deletedTieredTopics(newest.Topics, img) { // These may have no deletion marker yet.
 		deleted = append(deleted, objformat.Deleted{Topic: t, At: now})
 	}
 	notes, err := s.readNotes(ctx)
 	if err != nil {
 		return objformat.Topic{}, err
 	}
-	// A topic whose objects go within Grace is not offered, because the restore might not end in time.
+	// A topic whose objects are deleted within Grace is not offered, because the restore might not end in time.
 	since := now.Add(s.Tier.Grace - s.Tier.DeleteDelay)
 	return chooseDeleted(append(deleted, notes...), nameOrID, since)
 }
 
-// readNotes returns the notes of all deleted topics.
+// readNotes returns the deletion markers of all deleted topics.
 func (s *Service) readNotes(ctx context.Context) ([]objformat.Deleted, error) {
 	var notes []objformat.Deleted
 	err := objstore.Each(ctx, s.store, objformat.DeletedTopics, func(name string) error {

@@ -60,8 +60,8 @@ func inRotation(b objformat.Backup) bool {
 	return strings.HasPrefix(b.Name, scheduledPrefix) && b.State == objformat.Done && !b.Kept
 }
 
-// counts reports whether a backup counts for the schedule now. One that was made by a clock which
-// was ahead does not count until its time comes, because it would displace the later ones.
+// counts reports whether a backup counts for the schedule now. One with a timestamp in the future, from a clock that
+// was ahead, does not count until that time, because it would displace newer backups.
 func (sch schedule) counts(b objformat.Backup) bool {
 	return inRotation(b) && b.Began.Sub(sch.now) < sch.interval
 }

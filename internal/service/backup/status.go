@@ -49,7 +49,7 @@ func (s *Service) Handle(ctx context.Context, req Request) (Report, error) {
 	return s.Report(req.BucketQuery), nil
 }
 
-// Report returns this node's report. One about a topic has nothing about the cluster's duties.
+// Report returns this node's report. A report on one topic omits the cluster-wide tasks.
 func (s *Service) Report(q adminapi.BucketQuery) Report {
 	r := Report{BucketUsage: s.Tier.Usage(q)}
 	if q.Topic != "" {

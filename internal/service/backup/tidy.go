@@ -16,27 +16,27 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
 
-// noteKey returns the key of the note that says when a topic was deleted.
+// noteKey returns the key of the deletion marker that says when a topic was deleted.
 func noteKey(topic uuid.UUID) string { return objformat.DeletedTopics + topic.String() }
 
-// noteDeleted writes a topic's note. Its objects stay for DeleteDelay from now on.
+// noteDeleted writes a topic's deletion marker. Its objects stay for DeleteDelay from now on.
 func (s *Service) noteDeleted(ctx context.Context, t objformat.Topic) error {
 	return objformat.Put(ctx, s.store, noteKey(t.ID), objformat.Deleted{Topic: t, At: s.clock.Now()})
 }
 
-// clearable reports whether the objects of a deleted topic may go.
+// clearable reports whether the objects of a deleted topic may be deleted.
 func clearable(note objformat.Deleted, now time.Time, deleteDelay time.Duration) bool {
 	return now.Sub(note.At) >= deleteDelay
 }
 
-// tidyPlan says what tidy does.
+// cleanupPlan says what cleanUp does.
 type tidyPlan struct {
-	unnoted  []uuid.UUID // deleted topics that have objects and no note
+	unnoted  []uuid.UUID // deleted topics that have objects and no deletion marker
 	noted    []uuid.UUID // deleted topics whose objects go once they are clearable
 	obsolete []string    // the keys of the objects that go at once
 }
 
-// decideTidy compares the sorted names in objformat.Topics and in objformat.DeletedTopics with the topics
+// decideCleanup compares the sorted names in objformat.Topics and in objformat.DeletedTopics with the topics
 // that exist. It leaves foreign names alone.
 func decideTidy(folders, notes []string, exists func(topic uuid.UUID) bool) tidyPlan {
 	var plan tidyPlan
@@ -63,8 +63,8 @@ func decideTidy(folders, notes []string, exists func(topic uuid.UUID) bool) tidy
 	return plan
 }
 
-// tidy deletes what deleted backups and topics have left. A failure with one of them does not keep
-// it from the others. It returns the first error.
+// cleanUp deletes the objects that deleted backups and topics have left behind. It continues after a failure, and
+// returns the first error.
 func (s *Service) tidy(ctx context.Context) error {
 	plan, err := s.planTidy(ctx)
 	if err != nil {
@@ -86,7 +86,7 @@ func (s *Service) tidy(ctx context.Context) error {
 	return cmp.Or(errs...)
 }
 
-// planTidy lists the bucket for decideTidy. It reads the metadata afterwards, so that they know
+// planCleanup lists the bucket for decideCleanup. It reads the metadata afterwards, so that they know
 // every listed topic, and checks last that this cluster still owns the bucket.
 func (s *Service) planTidy(ctx context.Context) (tidyPlan, error) {
 	leftovers, err := s.oldLeftovers(ctx)
@@ -121,8 +121,8 @@ func (s *Service) oldLeftovers(ctx context.Context) ([]string, error) {
 	return slices.DeleteFunc(leftovers, func(key string) bool { return key >= firstYoung }), err
 }
 
-// noteUnknown writes a note without a name for a deleted topic. It leaves the topic to saveImage
-// if the newest image has it, because that note has the name and the configs.
+// noteUnknown writes a deletion marker without a name for a deleted topic. It leaves the topic to saveImage if the
+// newest image has it, because that deletion marker has the name and the configs.
 func (s *Service) noteUnknown(ctx context.Context, id uuid.UUID) error {
 	newest, err := objformat.ManifestOf(ctx, s.store, objformat.Newest)
 	if err != nil {
@@ -131,7 +131,7 @@ func (s *Service) noteUnknown(ctx context.Context, id uuid.UUID) error {
 	if slices.ContainsFunc(newest.Topics, func(t objformat.Topic) bool { return t.ID == id }) {
 		return nil
 	}
-	// saveImage may have written the note since the listing.
+	// saveImage may have written the deletion marker since the listing.
 	_, err = s.store.Get(ctx, noteKey(id), 0, objstore.Whole)
 	if errors.Is(err, objstore.ErrMissing) {
 		return s.noteDeleted(ctx, objformat.Topic{ID: id})
@@ -139,8 +139,8 @@ func (s *Service) noteUnknown(ctx context.Context, id uuid.UUID) error {
 	return err
 }
 
-// clearTopic deletes the objects of a deleted topic that is clearable, except for those of backups.
-// A later call, which finds no objects, deletes the note.
+// clearTopic deletes the objects of a deleted topic that is clearable, except for those of backups. A later call, which
+// finds no objects, deletes the deletion marker.
 func (s *Service) clearTopic(ctx context.Context, id uuid.UUID) error {
 	note, err := objformat.Get[objformat.Deleted](ctx, s.store, noteKey(id))
 	if err != nil {

@@ -52,8 +52,8 @@ func listedACLs(resp *kmsg.DescribeACLsResponse) []auth.ACL {
 	return all
 }
 
-// copyableACLs returns the ACLs of topics, groups and transactional ids that are valid here, sorted.
-// An invalid denial is an error, because without it the other ACLs would allow too much.
+// copyableACLs returns the ACLs of topics, groups and transactional ids that are valid here, sorted. An invalid DENY
+// ACL is an error, because without it the other ACLs would allow too much.
 func copyableACLs(listed []auth.ACL, o *outcome) ([]auth.ACL, error) {
 	var all []auth.ACL
 	for _, a := range listed {
@@ -93,7 +93,7 @@ func (d *driver) copyACLs(ctx context.Context, o *outcome) error {
 	if err := controller.ChangeLink(ctx, d.Controller, controller.LinkChange{Name: d.name, Link: &next}); err != nil {
 		return err
 	}
-	d.Logger.Info("ACLs follow the source of a link", "link", d.name, "acls", len(planned))
+	d.Logger.Info("synced ACLs from the link's source", "link", d.name, "acls", len(planned))
 	return nil
 }
 
@@ -104,7 +104,7 @@ func (d *driver) copyACLs(ctx context.Context, o *outcome) error {
 // list, so that the next pass creates it again.
 func planACLs(img *metadata.Image, link string, copied, atSource []auth.ACL, o *outcome) []auth.ACL {
 	planned := slices.Clone(atSource)
-	// Clearing a moved topic from the source must not open it here.
+	// Deleting the DENY ACLs of a migrated topic at the source must not grant access to it here.
 	promoted := namesOf(topicsOf(img, link, metadata.Promoting, metadata.Promoted))
 	for _, a := range copied {
 		if !hasACL(atSource, a) && deniesAny(a, promoted) {
@@ -117,7 +117,7 @@ func planACLs(img *metadata.Image, link string, copied, atSource []auth.ACL, o *
 		owned := hasACL(copied, a)
 		exists := img.ACLs.Has(a)
 		if !owned && !exists && allowsOtherTopic(img, link, a) {
-			o.note("the ACL %q is skipped: the topic of that name here is no mirror of this link", a)
+			o.note("the ACL %q is skipped: the local topic of that name is not a mirror of this link", a)
 			return true
 		}
 		return owned != exists
@@ -129,7 +129,7 @@ func hasACL(sorted []auth.ACL, a auth.ACL) bool {
 	return found
 }
 
-// allowsOtherTopic reports whether an ACL names and allows a topic that is no copy of the source's.
+// allowsOtherTopic reports whether an ACL names and allows a topic that is not a copy of the source's.
 func allowsOtherTopic(img *metadata.Image, link string, a auth.ACL) bool {
 	if a.Permission != auth.Allow || a.Resource.Type != auth.Topic || a.Resource.Pattern != auth.Literal {
 		return false
@@ -138,7 +138,7 @@ func allowsOtherTopic(img *metadata.Image, link string, a auth.ACL) bool {
 	return t != nil && !belongsTo(t, link)
 }
 
-// deniesAny reports whether an ACL is a denial that covers one of some topics.
+// deniesAny reports whether a is a DENY ACL that covers any of the topics.
 func deniesAny(a auth.ACL, topics []string) bool {
 	if a.Permission != auth.Deny || a.Resource.Type != auth.Topic {
 		return false

@@ -12,7 +12,8 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
 
-// adopt makes topics of this cluster mirrors of their own promoted copies at the source.
+// adopt reverses the direction of replication (failback): local topics become mirrors of their own promoted copies at
+// the source.
 func (c *command) adopt(ctx context.Context) error {
 	md, err := c.source.describe(ctx, nil)
 	if err != nil {
@@ -72,12 +73,12 @@ func (c *command) planAdoption(
 		case from == nil:
 			return fmt.Errorf("the source has no topic %.250q", name)
 		case t == nil && selects(name):
-			// The topic was deleted here. The driver copies it anew once it does not count as promoted.
+			// The topic was deleted here. The driver copies it again once it does not count as promoted.
 			next.Promoted = slices.DeleteFunc(slices.Clone(next.Promoted), func(n string) bool { return n == name })
 		case belongsTo(t, c.Name) && t.Mirror.ReadOnly():
 			// The topic is a mirror of this link already.
 		case !slices.Contains(originals, t) || t.Mirror.ReadOnly():
-			return fmt.Errorf("the source's %s is no promoted mirror of a topic here, "+orUnseen, name)
+			return fmt.Errorf("the source's %s is not a promoted mirror of a topic here, "+orUnseen, name)
 		default:
 			refusals = append(refusals, checkAdoptable(t, theirs[name], here))
 			c.change.Mirrors[t.ID] = c.adoptedMirror(t, from, theirs[name])

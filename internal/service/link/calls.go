@@ -15,9 +15,8 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/rpc"
 )
 
-// Request asks a node for one of the things that its fields describe. If it has none but Link and
-// Topics, it asks for the node's findings about the link, and for reports on the partitions of these
-// topics that the node leads.
+// Request is an RPC between nodes. The field that is set selects the operation. With only Link and Topics, it asks for
+// the node's problems and notes about the link, and for reports on the partitions of these topics that the node leads.
 type Request struct {
 	Link   string
 	Topics []string `json:",omitempty"`
@@ -27,13 +26,13 @@ type Request struct {
 	Probe bool `json:",omitempty"`
 	// Offsets are committed with group.Copy. The keys are the groups' ids.
 	Offsets map[string][]group.Copied `json:",omitempty"`
-	// Starts are the same for share groups, and group.CopyStarts.
+	// Starts are the start offsets of share groups, by group id. They are committed with group.CopyStarts.
 	Starts map[string][]group.CopiedStarts `json:",omitempty"`
-	// Places asks in which of them the groups have a position here.
+	// Places asks for which of these pairs of group and partition this cluster has a committed or start offset.
 	Places []place `json:",omitempty"`
-	// Releases are for the leaders of partitions, by Raft group.
+	// Releases let partition leaders advance their log start offsets. The keys are Raft groups.
 	Releases map[uint64]release `json:",omitempty"`
-	// HighestSchema asks the leader of the schemas' mirror for the highest id in it.
+	// HighestSchema asks the leader of the _schemas mirror for the highest schema id in it.
 	HighestSchema bool `json:",omitempty"`
 	// Gaps are given to group.Advance in the coordinator's partition with the index Shard.
 	Gaps  []group.Gap `json:",omitempty"`
@@ -65,7 +64,8 @@ type report struct {
 	Active, Failed bool
 	// End and Stable are the log's end and last stable offset. Copied is where the source's records end.
 	End, Stable, Copied int64
-	// Start is the log's start. First says that the mirror has not caught up since its first record.
+	// Start is the log start offset. First says that the mirror is in its initial sync: it has not caught up since its
+	// first record.
 	Start int64 `json:",omitempty"`
 	First bool  `json:",omitempty"`
 }
@@ -73,7 +73,7 @@ type report struct {
 // reports are by Raft group.
 type reports map[uint64]report
 
-// of returns the report on a mirror's partition, if there is one of the present round.
+// of returns the report on a mirror's partition, if there is one for the current metadata.Mirror.Round.
 func (r reports) of(t *metadata.Topic, index int32) (report, bool) {
 	if index < 0 || int(index) >= len(t.Partitions) {
 		return report{}, false
@@ -228,7 +228,7 @@ func (s *Service) callAll(ctx context.Context, req Request) ([]Response, error) 
 	return all, cmp.Or(errs...)
 }
 
-// survey asks all nodes about a link and some topics, and joins their responses.
+// survey asks all nodes for the status of a link and the given topics, and merges their responses.
 func (s *Service) survey(ctx context.Context, link string, topics []*metadata.Topic) Response {
 	return s.collect(ctx, Request{Link: link, Topics: namesOf(topics)})
 }

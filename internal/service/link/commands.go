@@ -29,7 +29,7 @@ type command struct {
 	s      *Service
 	img    *metadata.Image
 	source *source
-	// change has the link's next version at first. The verb completes it.
+	// change initially holds the link's next version. The handler of the command's verb fills in the rest.
 	change controller.LinkChange
 	result adminapi.LinkResult
 }
@@ -51,7 +51,7 @@ func (s *Service) Execute(ctx context.Context, given adminapi.LinkCommand) (admi
 		return none, err
 	}
 	if verbs[given.Verb] == nil {
-		return none, fmt.Errorf("this release does not know the order %.40q", given.Verb)
+		return none, fmt.Errorf("this release does not support the link command %.40q", given.Verb)
 	}
 	ctx, cancel := clock.WithTimeout(ctx, s.Clock, 3*s.Timeout)
 	defer cancel()
@@ -90,7 +90,7 @@ func (s *Service) newCommand(img *metadata.Image, given adminapi.LinkCommand) *c
 	}
 }
 
-// run plans the change, and makes it unless the command is only checked.
+// run plans the change, and applies it unless the command is a dry run.
 func (c *command) run(ctx context.Context) error {
 	err := verbs[c.Verb](c, ctx)
 	c.source.close()
@@ -117,12 +117,12 @@ func (c *command) mirrors() []*metadata.Topic {
 func (c *command) topic(name string) (*metadata.Topic, error) {
 	t := c.img.Topics.At(name)
 	if !belongsTo(t, c.Name) {
-		return nil, fmt.Errorf("%.250q is no mirror of link %s: chronik link status %[2]s lists them", name, c.Name)
+		return nil, fmt.Errorf("%.250q is not a mirror of link %s: chronik link status %[2]s lists them", name, c.Name)
 	}
 	return t, nil
 }
 
-// pause stops the copying, and gives up the planned promotions.
+// pause stops replication, and cancels the planned promotions.
 func (c *command) pause(context.Context) error {
 	c.change.Link.Paused = true
 	for _, t := range topicsOf(c.img, c.Name, metadata.Draining) {

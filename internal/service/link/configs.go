@@ -23,8 +23,8 @@ const (
 )
 
 var (
-	// roleConfigs give a topic a role. They are copied only to turn it on, because a cluster may give a
-	// mirror a role that its source does not know.
+	// roleConfigs mark a topic as a DLQ or as the registry's topic. They are copied only if they are true, because this
+	// cluster may mark a mirror whose source lacks that config.
 	roleConfigs = []string{config.DeadLetterEnable, config.RegistryMark}
 	// followedConfigs are copied in each pass.
 	followedConfigs = slices.Concat(metadata.MirroredConfigs, roleConfigs)
@@ -68,7 +68,7 @@ func (c *source) topicConfigs(ctx context.Context, topics, configs []string, o *
 	}), err
 }
 
-// valueOf returns the value in force of a config, or the empty text.
+// valueOf returns the effective value of a config, or the empty string.
 func valueOf(r describedConfigs, name string) string {
 	for _, e := range r.Configs {
 		if e.Name == name {
@@ -80,7 +80,7 @@ func valueOf(r describedConfigs, name string) string {
 
 func isOn(value string) bool { return strings.EqualFold(strings.TrimSpace(value), "true") }
 
-// copyableConfigs returns the values in force of some of a topic's configs, as far as they are valid here.
+// copyableConfigs returns the effective values of the named topic configs, except those that are invalid here.
 func copyableConfigs(r describedConfigs, names []string, o *outcome) map[string]string {
 	values := map[string]string{}
 	for _, e := range r.Configs {
@@ -96,8 +96,8 @@ func copyableConfigs(r describedConfigs, names []string, o *outcome) map[string]
 	return values
 }
 
-// mirroredConfigs returns the configs that a mirror takes from its source in each pass. It gets the
-// source's bounds of timestamps also if that has them under the older name, or has none.
+// mirroredConfigs returns the configs that a mirror takes from its source in each pass. The timestamp limits are always
+// set: they fall back to the source's timestampDifference, and then to no limit.
 func mirroredConfigs(r describedConfigs, o *outcome) map[string]string {
 	values := copyableConfigs(r, followedConfigs, o)
 	for _, name := range []string{"message.timestamp.before.max.ms", "message.timestamp.after.max.ms"} {
@@ -148,8 +148,8 @@ func firstConfigs(topics []describedConfigs, hasBucket, withGuards bool, o *outc
 	return out
 }
 
-// configChange returns the change that gives a mirror the configs of its source. It removes none. A
-// local retention that would exceed the whole one is made to follow that.
+// configChange returns the change that gives a mirror the configs of its source. It removes none. A local retention
+// that would exceed the total retention is set to -2, which means the total retention.
 func configChange(t *metadata.Topic, atSource map[string]string) controller.ConfigChange {
 	change := controller.ConfigChange{Resource: controller.Resource{Type: controller.ResourceTopic, Name: t.Name}}
 	for _, name := range followedConfigs {
@@ -165,7 +165,7 @@ func configChange(t *metadata.Topic, atSource map[string]string) controller.Conf
 	return change
 }
 
-// keepsMore reports whether a local retention is set, and exceeds a whole one. -1 keeps everything.
+// keepsMore reports whether a local retention is set, and exceeds the total retention. -1 keeps everything.
 func keepsMore(local, whole string) bool {
 	l, localErr := strconv.ParseInt(local, 10, 64)
 	w, wholeErr := strconv.ParseInt(whole, 10, 64)

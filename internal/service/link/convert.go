@@ -10,19 +10,19 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// converter decides which batches of an answer may be appended to a partition of a mirror.
+// converter decides which batches of a response may be appended to a partition of a mirror.
 type converter struct {
 	meta  *metadata.Mirror
 	index int32
-	// sourceEnd is the answer's high watermark.
+	// sourceEnd is the response's high watermark.
 	sourceEnd int64
 	// overtaken says that the source may have removed tombstones that the mirror needs.
 	overtaken bool
 }
 
-// convert adds the leading batches of one leader epoch to c, and returns that epoch. rest has the
-// batches of later epochs, and is nil if nothing more can be taken from this answer. An error is about
-// the first batch that was not added.
+// convert adds the leading batches of one leader epoch to c, and returns that epoch. rest has the batches of later
+// epochs, and is nil if nothing more can be taken from this response. An error is about the first batch that was not
+// added.
 func (v converter) convert(c *partition.Copy, batches []byte) (epoch int32, rest []byte, err error) {
 	from := c.End()
 	for len(batches) > 0 && c.End()-from < partition.MaxGap {
@@ -40,7 +40,7 @@ func (v converter) convert(c *partition.Copy, batches []byte) (epoch int32, rest
 		}
 		first := next == from
 		if !first && b.BaseOffset > next && len(after) < record.BatchOverhead {
-			// The next answer begins with this batch, and shows whether it overlaps its successor.
+			// The next response begins with this batch, and shows whether it overlaps its successor.
 			return epoch, nil, nil
 		}
 		if !first && b.LeaderEpoch != epoch {
@@ -59,8 +59,8 @@ func (v converter) convert(c *partition.Copy, batches []byte) (epoch int32, rest
 	return epoch, nil, nil
 }
 
-// checkBatch checks the size, format and CRC of the first of some batches. next is the offset that the
-// mirror needs. whole is false if the answer ends within the batch, as answers often do.
+// checkBatch checks the size, format and CRC of the first of some batches. next is the offset that the mirror needs.
+// whole is false if the response ends within the batch, as responses often do.
 func checkBatch(batches []byte, next int64) (b batch, whole bool, err error) {
 	if h, err := record.CheckHeader(batches); err == nil && h.Size() > config.MaxBatchBytes {
 		return b, false, permanentf("the source's batch at offset %d has %d bytes, and Chronik takes at most %d",
@@ -74,19 +74,19 @@ func checkBatch(batches []byte, next int64) (b batch, whole bool, err error) {
 		return b, false, permanentf("the source's records at offset %d have a format from before Kafka 0.11: %w",
 			next, err)
 	case err != nil:
-		// This is not permanent, because another answer, or another replica of the source, may be sound.
+		// This is not permanent, because another response, or another replica of the source, may be intact.
 		return b, false, fmt.Errorf("the source sends a damaged batch at offset %d: %w", next, err)
 	}
 	return b, true, nil
 }
 
-// checkOffsets checks the base offset of a batch, which its CRC does not cover. after is the rest of
-// the answer, and next the offset that the mirror needs.
+// checkOffsets checks the base offset of a batch, which its CRC does not cover. after is the rest of the response, and
+// next the offset that the mirror needs.
 func (v converter) checkOffsets(h record.Header, after []byte, next int64) error {
 	leavesGap := h.BaseOffset > next
 	switch {
 	case h.LastOffset() < next, leavesGap && overlaps(h, after):
-		// This is permanent, because another answer might show only a gap, which would be taken.
+		// This is permanent, because another response might show only a gap, which would be accepted.
 		return permanentf("the source sends a damaged batch at offset %d: it claims offset %d, which is out of order",
 			next, h.BaseOffset)
 	case leavesGap && h.LastOffset() >= v.sourceEnd:
@@ -97,7 +97,7 @@ func (v converter) checkOffsets(h record.Header, after []byte, next int64) error
 	return nil
 }
 
-// overlaps reports whether the rest of an answer begins before the end of a batch.
+// overlaps reports whether the rest of a response begins before the end of a batch.
 func overlaps(h record.Header, rest []byte) bool {
 	next, err := record.CheckHeader(rest)
 	return err == nil && next.BaseOffset <= h.LastOffset()

@@ -11,27 +11,27 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
-// cursor is a fetcher's state of a mirror.
+// cursor is a fetcher's state for one mirror partition.
 type cursor struct {
 	assigned
-	at     partition.Position                // for which the request was made
-	answer *kmsg.FetchResponseTopicPartition // nil if the broker has no news
-	// start and end are those of the source's log, by its last answer. end is -1 without an answer.
+	at     partition.Position                // the position for which the request was built
+	answer *kmsg.FetchResponseTopicPartition // nil if the response omits the partition
+	// start and end are those of the source's log, by its last response. end is -1 without a response.
 	start, end int64
 	idleUntil  time.Time
-	// resumed says that the source continues the mirror, as seen on this connection.
+	// resumed says that the source's log was verified on this connection to continue the mirror's (see resume.go).
 	resumed bool
-	// crowded says that earlier partitions of the request have taken room in the answer.
+	// crowded says that earlier partitions of the request have used part of the response's size limit.
 	crowded bool
 }
 
 func (c *cursor) key() fetchKey { return fetchKey{c.meta.Topic, c.from.Topic, c.from.Partition} }
 
-// point returns what to ask the source for.
+// point returns the offset and epochs for the next fetch.
 func (c *cursor) point() fetchPoint {
 	p := fetchPoint{offset: c.at.End, lastEpoch: lastEpoch(&c.at), leaderEpoch: c.from.epoch}
 	if p.leaderEpoch >= 0 {
-		// A deposed leader must not judge the records of its successor.
+		// This fences a stale leader, which would report the records of its successor as diverging.
 		p.leaderEpoch = max(p.leaderEpoch, p.lastEpoch)
 	}
 	switch {
@@ -44,7 +44,7 @@ func (c *cursor) point() fetchPoint {
 	return p
 }
 
-// commit makes the mirror follow the answer to a fetch. sent is the time of the request, in ms.
+// commit applies a fetch response to the mirror. sent is the time of the request, in ms.
 func (c *cursor) commit(ctx context.Context, sent int64) error {
 	if c.answer != nil {
 		usable, err := c.checkAnswer()
@@ -67,12 +67,12 @@ func (c *cursor) commit(ctx context.Context, sent int64) error {
 	return nil
 }
 
-// needsCommit reports whether commit has work even without an answer.
+// needsCommit reports whether commit has work even without a response.
 func (c *cursor) needsCommit() bool {
 	return c.needsSaving(&c.at) || c.dueStart(&c.at, c.start) > c.at.Start
 }
 
-// checkAnswer reports whether the answer continues the mirror. If not, it must be dropped.
+// checkAnswer reports whether the response continues the mirror. If not, it must be dropped.
 func (c *cursor) checkAnswer() (usable bool, err error) {
 	if err := kerr.ErrorForCode(c.answer.ErrorCode); err != nil {
 		return false, fmt.Errorf("the source answers %w", err)
@@ -88,7 +88,7 @@ func (c *cursor) checkAnswer() (usable bool, err error) {
 	return true, nil
 }
 
-// applyAnswer appends the answer's batches.
+// applyAnswer appends the response's batches.
 func (c *cursor) applyAnswer(ctx context.Context, sent int64) error {
 	c.resumed = true
 	if err := c.skipDeleted(ctx, c.answer.HighWatermark); err != nil {
@@ -120,7 +120,7 @@ func (c *cursor) skipDeleted(ctx context.Context, sourceEnd int64) error {
 	return c.p.Mirror().Append(ctx, &c.at, gap)
 }
 
-// mayBeOutOfRange reports whether the answer says that the mirror may end outside of the source's log.
+// mayBeOutOfRange reports whether the response says that the mirror may end outside of the source's log.
 func (c *cursor) mayBeOutOfRange() bool {
 	a := c.answer
 	if a == nil {

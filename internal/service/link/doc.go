@@ -1,20 +1,20 @@
-// Package link copies topics from other clusters into read-only mirrors with the same offsets, and
-// promotes mirrors to ordinary topics. See docs/internals/links.md.
+// Package link implements cluster links. It replicates topics from a source cluster into read-only mirror topics with
+// the same offsets, and promotes mirrors to ordinary topics. See docs/internals/links.md.
 //
-// Each link has three goroutines on every node. They follow the metadata, and keep nothing in memory
-// that their successors need.
+// Each link has three goroutines on every node. They follow the metadata, and keep nothing in memory that their
+// successors need.
 //
-//   - The follower gives the partitions that the node leads to fetchers. A fetcher reads the source as
-//     a consumer does, and appends the batches to the mirrors.
-//   - The driver works on the controller's node. It copies topics, configs, ACLs and the offsets of
-//     groups, and waits for the last records before a planned promotion.
-//   - The finisher also works on the controller's node. It opens promoted topics to clients.
+//   - The follower assigns the partitions that the node leads to fetchers. A fetcher reads the source as a consumer
+//     does, and appends the batches to the mirrors.
+//   - The driver works on the controller's node. It copies topics, configs, ACLs and committed offsets, and waits for
+//     the last records before a planned promotion.
+//   - The finisher also works on the controller's node. It makes promoted topics writable.
 //
-// The decisions are functions that do not wait, and change only the values that they are given. The
-// code around them collects their input and executes their results.
+// The decisions are functions that do not wait, and change only the values that they are given. The code around them
+// collects their input and executes their results.
 //
 //   - What is copied: selectTopics, firstConfigs, configChange, groupConfigOps, planACLs and offsetPass.
-//   - When groups get their positions: reading.judge.
+//   - When consumer offsets are synced: offsetSnapshot.evaluate.
 //   - Whether the source has diverged from a mirror: converter.convert, checkSameBatch and checkRange.
 //   - When a mirror is promoted: drain.observe, drain.decide, beginPromotion and endPromotion.
 //   - Whether a topic may become a mirror again: checkAdoptable and firstState.

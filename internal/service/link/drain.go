@@ -14,12 +14,12 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
 
-// drain is a driver's state of a topic's planned promotion. Another driver begins anew.
+// drain is the in-memory state of a topic's planned promotion. After a controller change, the new driver starts over.
 type drain struct {
 	version int64 // of the topic's Mirror
 	began   time.Time
-	// ends are those that the source has had since quietSince, when no transaction was open. They are nil
-	// until such a moment was seen.
+	// ends are the source's end offsets, which have not changed since quietSince. They are nil until the source has
+	// been observed without an open transaction.
 	ends       []int64
 	quietSince time.Time
 	// obstacle says why the topic can't be promoted yet. A permanent error ends the promotion.
@@ -33,14 +33,14 @@ var (
 
 // drain takes the next step of the planned promotions:
 //
-//  1. The source's ends stand still without an open transaction, and the mirror reaches them.
-//  2. Configs, ACLs and groups' offsets are copied once more.
-//  3. If the ends are still the same, the topic enters the stage Promoting.
+//  1. The source's end offsets stay unchanged with no transaction open, and the mirror reaches them.
+//  2. Configs, ACLs and committed offsets are copied once more.
+//  3. If the end offsets are still the same, the topic enters the stage Promoting.
 func (d *driver) drain(ctx context.Context) outcome {
 	topics := topicsOf(d.Image(), d.name, metadata.Draining)
 	if d.updateDrains(topics) {
-		// The list before the last copy may lack a group whose coordinator is moving, so one more is read.
-		// An error here shows again in that copy.
+		// ListGroups may miss a group whose coordinator is moving, so the groups are listed here as well as in the
+		// final sync. An error here shows again in that sync.
 		_ = d.listGroups(ctx)
 	}
 	caughtUp := d.observeDrains(ctx, topics)
@@ -53,7 +53,7 @@ func (d *driver) drain(ctx context.Context) outcome {
 	return d.concludeDrains(ctx, topics, groups)
 }
 
-// updateDrains makes d.drains those of some topics, and reports whether any of them is new.
+// updateDrains makes d.drains track exactly the given topics, and reports whether any of them is new.
 func (d *driver) updateDrains(topics []*metadata.Topic) (anyNew bool) {
 	old := d.drains
 	d.drains = map[uuid.UUID]*drain{}
@@ -74,8 +74,8 @@ func (d *driver) obstructDrains(topics []*metadata.Topic, obstacle error) {
 	}
 }
 
-// observeDrains sets the obstacles of some topics. It returns copies of those that have all records of
-// a quiet source, with the source's ends as their Mirror.Ends.
+// observeDrains records what blocks the promotion of each topic. It returns copies of the topics that have caught up
+// with an idle source, with the source's end offsets as their Mirror.Ends.
 func (d *driver) observeDrains(ctx context.Context, topics []*metadata.Topic) (caughtUp []*metadata.Topic) {
 	if len(topics) == 0 {
 		return nil
@@ -155,8 +155,8 @@ func (st *drain) observe(t *metadata.Topic, o drainObservation, minQuiet time.Du
 	return checkCaughtUp(t, o.here, o.ends, o.answered.Sub(st.quietSince))
 }
 
-// checkCaughtUp returns nil if a mirror has the records of a source whose ends have stood still for a
-// time. Equal ends alone could hide a truncation, so a fetch must have confirmed them within that time.
+// checkCaughtUp returns nil if a mirror has the records of a source whose end offsets have been unchanged for the
+// duration quiet. Equal offsets alone could hide a truncation, so a fetch must have confirmed them within that time.
 func checkCaughtUp(t *metadata.Topic, here reports, ends []int64, quiet time.Duration) error {
 	// All partitions are looked at, because one that has failed ends the promotion at once.
 	var obstacle error
@@ -188,7 +188,7 @@ func (d *driver) copyLastChanges(ctx context.Context, topics []*metadata.Topic) 
 	o.problem("copying configs", d.updateTopics(ctx, topics, &o))
 	o.problem("copying ACLs", d.copyACLs(ctx, &o))
 	o.problem("copying groups' configs", d.copyGroupConfigs(ctx, &o))
-	o.problem("copying the floor of schemas' ids", d.copySchemaFloor(ctx))
+	o.problem("copying the schema id floor", d.copySchemaFloor(ctx))
 	groups, err := d.copyLastPositions(ctx, topics)
 	o.problem("copying groups' offsets", err)
 	if len(o.problems) > 0 {

@@ -14,7 +14,7 @@ import (
 type driver struct {
 	*runningLink
 	source *source
-	// version is that of the link at the last step. Any change makes all duties due.
+	// version is the link's version at the last step. Any change makes all periodic tasks due.
 	version int64
 	// topicsAt and offsetsAt are when topics and offsets are copied next.
 	topicsAt, offsetsAt time.Time
@@ -28,21 +28,23 @@ type driver struct {
 	drains map[uuid.UUID]*drain
 }
 
-// positions is a driver's state of the groups' positions. Another driver begins anew.
+// offsetSync is the in-memory state of the consumer offset sync. After a controller change, the new driver starts over.
 type positions struct {
-	// waiting is the reading that is installed next, or nil. awaited are the topics that it waits for.
+	// waiting is the pending offset snapshot, or nil. awaited are the topics that must catch up before it is installed.
 	waiting *reading
 	awaited []string
-	// newest is the last reading. filled has those of its places in which the groups have a position here.
+	// newest is the latest snapshot. synced has those of its group partitions that already have an offset in this
+	// cluster.
 	newest *reading
 	filled map[place]bool
-	// readAt is when the source last gave a reading.
+	// readAt is when a snapshot was last read from the source.
 	readAt time.Time
-	// excused, kept and installErr are the outcome of the last installation.
+	// exemptUntil, kept and installErr are the outcome of installing the last snapshot.
 	excused    offsets
 	kept       groupsByTopic
 	installErr error
-	// startsHeld is the time since all groups last got their positions, counted as reading.waited is.
+	// startsHeld is for how long log start offsets have been held back: the time since all groups were last synced. It
+	// is counted like offsetSnapshot.waited.
 	startsHeld time.Duration
 }
 
@@ -75,7 +77,7 @@ func (d *driver) standBy() {
 	d.findings.set(dutyDraining, outcome{})
 }
 
-// step does the duties that are due.
+// step does the tasks that are due.
 func (d *driver) step(ctx context.Context) {
 	version := d.link().Version
 	changed := d.version != version
@@ -96,7 +98,8 @@ func (d *driver) step(ctx context.Context) {
 
 // topicsPass copies topics, configs and ACLs, and sets the time of the next pass.
 func (d *driver) topicsPass(ctx context.Context) outcome {
-	// Each pass connects anew, because a broker that is cut off from its cluster goes on answering.
+	// Each pass connects again, because a broker that is network-partitioned from its cluster keeps serving stale
+	// metadata.
 	d.source.close()
 	d.topicsAt = d.Clock.Now().Add(d.TopicsEvery)
 	var o outcome

@@ -42,8 +42,8 @@ type fetcher struct {
 	cursors []*cursor
 	session fetchSession
 	rounds  int
-	dialed  int  // source.dialed at the last answer
-	byName  bool // the last answer had no topic ids
+	dialed  int  // source.dialed at the last response
+	byName  bool // the last response had no topic ids
 }
 
 // fetchSession is the fetcher's side of a fetch session.
@@ -51,14 +51,14 @@ type fetchSession struct {
 	id int32
 	// epoch is that of the next request. 0 makes it a full one, which names all partitions.
 	epoch int32
-	// points has what the broker remembers.
+	// points mirrors the broker's session cache.
 	points map[fetchKey]fetchPoint
 }
 
 // restart makes the next request a full one.
 func (s *fetchSession) restart() { s.epoch = 0 }
 
-// advance follows a response that names a session. The id 0 says that the broker keeps none.
+// advance updates the session from the session id of a response. The id 0 says that the broker keeps no session.
 func (s *fetchSession) advance(id int32) {
 	s.id = id
 	s.epoch = max(s.epoch+1, 1)
@@ -70,7 +70,7 @@ func (s *fetchSession) advance(id int32) {
 // lastFetchByName is the last version of Fetch that names topics, and not their ids.
 const lastFetchByName = 12
 
-// fetchKey is a partition at the source. An answer has either the topic's id or its name.
+// fetchKey is a partition at the source. A response has either the topic's id or its name.
 type fetchKey struct {
 	topic     uuid.UUID // zero if the source had no ids when the mirror was created
 	name      string
@@ -139,14 +139,14 @@ func (f *fetcher) takeAssignment() {
 		c := old[a]
 		if c == nil {
 			c = &cursor{assigned: a, end: -1}
-			f.session.restart() // A new cursor needs a full answer.
+			f.session.restart() // A new cursor needs a full response.
 		}
 		f.cursors = append(f.cursors, c)
 	}
 }
 
-// dueCursors returns the cursors for the next request, with their mirrors' present positions. Their
-// order rotates, because a broker without a session serves the first partitions first.
+// dueCursors returns the cursors for the next request, with their mirrors' current positions. Their order rotates,
+// because a broker without a session serves the first partitions first.
 func (f *fetcher) dueCursors() []*cursor {
 	now := f.link.Clock.Now()
 	f.rounds++
@@ -212,7 +212,7 @@ func addPartition(req *kmsg.FetchRequest, key fetchKey, point fetchPoint) {
 	t.Partitions = append(t.Partitions, p)
 }
 
-// round fetches once, and commits the answer.
+// round fetches once, and commits the response.
 func (f *fetcher) round(ctx context.Context, due []*cursor) error {
 	sent := f.link.Clock.Now().UnixMilli()
 	resp, err := ask[*kmsg.FetchResponse](ctx, f.source, f.addr, f.request(due))
@@ -228,7 +228,7 @@ func (f *fetcher) round(ctx context.Context, due []*cursor) error {
 		f.session.id = 0
 		return fmt.Errorf("the source answers %w", kerr.ErrorForCode(resp.ErrorCode))
 	case resp.ThrottleMillis > 0 && len(resp.Topics) == 0:
-		// A throttled answer is empty even if the partitions have news.
+		// A throttled response is empty even if the partitions have new records.
 		f.session.id = cmp.Or(resp.SessionID, f.session.id)
 		f.session.restart()
 		f.link.sleep(ctx, nil, min(config.Milliseconds(int64(resp.ThrottleMillis)), f.link.Timeout))
@@ -264,7 +264,7 @@ func (f *fetcher) distribute(resp *kmsg.FetchResponse, due []*cursor) {
 	}
 }
 
-// commitAll makes the mirrors follow their answers, all at once. sent is the time of the request, in ms.
+// commitAll applies the fetch response to all mirrors concurrently. sent is the time of the request, in ms.
 func (f *fetcher) commitAll(ctx context.Context, due []*cursor, sent int64) {
 	ctx, cancel := clock.WithTimeout(ctx, f.link.Clock, f.link.Timeout)
 	defer cancel()

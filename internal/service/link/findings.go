@@ -9,8 +9,8 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-// outcome is what a command, or one pass of a duty, has found. Problems need an operator. Notes name
-// what is left out, or what is waited for.
+// outcome is what a command, or one pass of a task, has found. Problems need an operator. Notes name what is left out,
+// or what is waited for.
 type outcome struct {
 	problems, notes []string
 	obstacles       []adminapi.Obstacle
@@ -34,7 +34,7 @@ func (o *outcome) obstacle(topic string, why error) {
 	o.obstacles = append(o.obstacles, adminapi.Obstacle{Topic: topic, Note: o.notes[len(o.notes)-1]})
 }
 
-// shorten shortens a list for people.
+// shorten truncates a list for display.
 func shorten(lines []string) []string {
 	const most = 20
 	if len(lines) <= most {
@@ -43,7 +43,7 @@ func shorten(lines []string) []string {
 	return append(lines[:most:most], fmt.Sprintf("and %d more", len(lines)-most))
 }
 
-// duty is one of the things that the controller's node does for a link again and again.
+// periodicTask identifies one of the recurring tasks that the controller's node runs for a link.
 type duty int
 
 const (
@@ -54,7 +54,7 @@ const (
 	dutyCount
 )
 
-// findings has the last outcome of each duty.
+// findings holds the problems and notes from the last run of each periodic task.
 type findings struct {
 	log *slog.Logger
 
@@ -62,7 +62,7 @@ type findings struct {
 	last [dutyCount]outcome
 }
 
-// set replaces the outcome of a duty, and logs its new problems.
+// set replaces the outcome of a task, and logs its new problems.
 func (f *findings) set(d duty, o outcome) {
 	o.problems = shorten(o.problems)
 	o.notes = shorten(o.notes)
@@ -86,7 +86,7 @@ func (f *findings) list() (problems, notes []string) {
 	return slices.Compact(problems), notes
 }
 
-// obstacles returns the obstacles of all duties.
+// obstacles returns the obstacles of all tasks.
 func (f *findings) obstacles() (all []adminapi.Obstacle) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

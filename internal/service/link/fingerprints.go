@@ -16,13 +16,13 @@ import (
 // compareRecords is how many records of each side are held for a comparison.
 const compareRecords = 250_000
 
-// side is a range of a partition as consumers get it, at the source or here.
+// side is one side of a comparison: a range of a partition as consumers see it, at the source or in this cluster.
 type side struct {
 	records []fingerprint
 	end     int64
 }
 
-// fingerprint stands for a record.
+// fingerprint identifies a record's content for a comparison.
 type fingerprint struct {
 	offset  int64
 	sum     uint64
@@ -36,12 +36,12 @@ var (
 	errEnough = errors.New("enough records")
 )
 
-// readSide reads the records from an offset on in an answer to a fetch of committed records. Such an
-// answer has the aborted records too, so it stands for both isolation levels.
+// readSide reads the records from an offset on in a response to a fetch of committed records. Such a response has the
+// aborted records too, so it stands for both isolation levels.
 func readSide(batches []byte, aborted []abortedTransaction, from int64) (side, error) {
 	slices.SortFunc(aborted, func(a, b abortedTransaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
 	s := side{end: from}
-	aborting := map[int64]bool{} // the producers whose present transactions are aborted
+	aborting := map[int64]bool{} // the producers whose current transactions are aborted
 	err := record.Each(batches, func(_ record.Header, b []byte) error {
 		h, err := record.Check(b)
 		if err != nil {
@@ -79,7 +79,7 @@ func (s *side) addRecords(b batch, from int64, aborted bool) error {
 	})
 }
 
-// sumOf returns a hash of a record's time, key, value and headers. It tells null from empty.
+// checksumOf returns a hash of a record's timestamp, key, value and headers. It distinguishes null from empty.
 func sumOf(r *record.Record) uint64 {
 	var h maphash.Hash
 	h.SetSeed(sumSeed)

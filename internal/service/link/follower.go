@@ -102,7 +102,8 @@ func (f *follower) refresh(ctx context.Context, mirrors []*mirror) error {
 	}
 	f.sleep(ctx, nil, f.Tick/4-age) // Failing fetchers must not flood the source with requests.
 	if now := f.Clock.Now(); now.Sub(f.connected) > f.TopicsEvery {
-		// A broker that is cut off from its cluster goes on answering, so the connection is replaced.
+		// A broker that is network-partitioned from its cluster keeps serving stale metadata, so the connection is
+		// replaced.
 		f.source.close()
 		f.connected = now
 	}

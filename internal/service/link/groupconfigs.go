@@ -31,7 +31,7 @@ func (c *source) configuredGroups(ctx context.Context, link *metadata.Link) ([]s
 		ids = append(ids, r.Name)
 	}
 	if resp.ErrorCode != 0 {
-		listed, _ := c.groups(ctx) // The pass over positions reports the same error.
+		listed, _ := c.groups(ctx) // The offset sync reports the same error.
 		ids = slices.AppendSeq(ids, maps.Keys(listed))
 	}
 	selects := metadata.Matcher(link.Groups)
@@ -76,8 +76,8 @@ func (c *source) groupConfigs(ctx context.Context, link *metadata.Link, o *outco
 	return out, nil
 }
 
-// copyableGroupConfigs returns the configs that are set on a group, as far as they are valid here. The
-// source's users must not direct dead letters to this cluster's own topics, or keep their records.
+// copyableGroupConfigs returns the configs that are set on a group, as far as they are valid here. The source's users
+// must not be able to make one of this cluster's own topics a DLQ, or to hold back its retention.
 func copyableGroupConfigs(r kmsg.DescribeConfigsResponseResource, copiesTopic func(string) bool, o *outcome) map[string]string {
 	values := map[string]string{}
 	for _, e := range r.Configs {
@@ -98,7 +98,7 @@ func copyableGroupConfigs(r kmsg.DescribeConfigsResponseResource, copiesTopic fu
 		return values
 	}
 	if letters != "" {
-		o.note("group %q lacks its configs for dead letters, because the link does not copy %s", r.ResourceName, letters)
+		o.note("group %q lacks its dead-letter queue configs, because the link does not copy %s", r.ResourceName, letters)
 	}
 	delete(values, config.DeadLetterTopic)
 	delete(values, config.DeadLetterCopy)

@@ -58,8 +58,8 @@ type Limits struct {
 	// PromotionTimeout is how long a planned promotion waits. The default is 90 seconds, which is more
 	// than the usual timeout of a transaction.
 	PromotionTimeout time.Duration
-	// Patience is how long the groups' positions wait for one mirror. The default is 20 minutes, which
-	// is more than the longest transaction that Kafka allows by default.
+	// Patience is how long an offset snapshot waits for one mirror. The default is 20 minutes, which is more than the
+	// longest transaction that Kafka allows by default.
 	Patience time.Duration
 }
 
@@ -131,8 +131,8 @@ func New(cfg Config) *Service {
 	return s
 }
 
-// Changed says that a leader of a topic has changed. With an empty name it says that the metadata
-// have. It does not block.
+// Changed notifies the service of a leader change in a topic, or of a metadata change if the name is empty. It does not
+// block.
 func (s *Service) Changed(topic string) {
 	s.wake.raise()
 	img := s.Image()
@@ -262,7 +262,7 @@ func (s *Service) running(name string) *runningLink {
 	return s.links[name]
 }
 
-// link returns the link's present metadata. A link that was deleted counts as paused.
+// link returns the link's current metadata. A link that was deleted counts as paused.
 func (r *runningLink) link() *metadata.Link {
 	return cmp.Or(r.Image().Links[r.name], &metadata.Link{Paused: true})
 }
@@ -300,8 +300,7 @@ func endAt(ends []int64, index int32) int64 {
 	return 0
 }
 
-// permanentError is an error that no further attempt can mend. It stops a mirror for good, or ends a
-// planned promotion.
+// permanentError is an error that retrying can't fix. It stops a mirror permanently, or ends a planned promotion.
 type permanentError struct{ error }
 
 func permanentf(format string, args ...any) error {

@@ -17,14 +17,14 @@ type mirror struct {
 	s           *Service
 	p           *partition.Partition
 	term        uint64
-	meta        *metadata.Mirror // any version of the round, so only for the fields that do not change
+	meta        *metadata.Mirror // may be stale: use only the fields that are constant within a Round
 	reconciling atomic.Bool
 	released    atomic.Int64 // the last release.Start
 
 	mu sync.Mutex
 	// sourceEnd and synced are newer values of those in partition.MirrorState.
 	sourceEnd, synced int64
-	// goal is the end that the source had at the time goalAt, in ms. goalAt is 0 once it is reached.
+	// goal is the source's end offset at the time goalAt, in ms. goalAt is 0 once the mirror has reached it.
 	goal, goalAt int64
 	// obstacle says why the mirror does not advance.
 	obstacle error
@@ -38,7 +38,8 @@ func fitsMetadata(at *partition.Position, m *metadata.Mirror) bool {
 	return at.Round > m.Round || !at.Active || m.Follows()
 }
 
-// mustBeginRound reports whether a partition has yet to become the mirror that the metadata describe.
+// mustBeginRound reports whether a partition has yet to become the mirror that the metadata describe. A round is one
+// period of being a mirror; each adoption begins a new one.
 func mustBeginRound(at *partition.Position, m *metadata.Mirror) bool {
 	return at.Round < m.Round && m.ReadOnly()
 }
@@ -95,7 +96,7 @@ func (m *mirror) endRound(ctx context.Context, at *partition.Position, skip, now
 			return err
 		}
 	}
-	// The producers are forgotten. The source's ids mean other producers here, whose batches would
+	// The producer state is dropped. The source's producer ids belong to other producers here, whose batches would
 	// count as duplicates.
 	next.Active = false
 	return log.Change(ctx, at, next, true)
@@ -113,7 +114,7 @@ func (m *mirror) abortAndFill(ctx context.Context, at *partition.Position, end, 
 	return m.p.Mirror().Append(ctx, at, c)
 }
 
-// copies reports whether records are to be added at a position.
+// copies reports whether the mirror should be fetching, given the partition's current position.
 func (m *mirror) copies(at *partition.Position) bool {
 	return at.Term == m.term && at.Round == m.meta.Round && at.Active && at.Closed == 0 && at.Failure == ""
 }
@@ -126,7 +127,7 @@ func lastEpoch(at *partition.Position) int32 {
 	return at.EpochBefore
 }
 
-// fail stops the mirror for good.
+// fail stops the mirror permanently.
 func (m *mirror) fail(ctx context.Context, at *partition.Position, why error) error {
 	next := m.currentState(at)
 	next.Failure = why.Error()
@@ -165,8 +166,8 @@ func (m *mirror) trim(ctx context.Context, at *partition.Position, start int64) 
 	if start <= at.Start {
 		return nil
 	}
-	// A trim names no position, so it would succeed after a promotion too. This write fails then, and
-	// so proves that the source's start was read before any promotion.
+	// A trim is unconditional, so it would succeed after a promotion too. This conditional write fails in that case,
+	// and so proves that the source's log start offset was read before any promotion.
 	if err := m.p.Mirror().Change(ctx, at, at.MirrorState, false); err != nil {
 		return err
 	}
@@ -177,9 +178,9 @@ func (m *mirror) trim(ctx context.Context, at *partition.Position, start int64) 
 	return nil
 }
 
-// appendBatches commits the whole batches of an answer, up to the first that is refused. sourceEnd is
-// the answer's high watermark, and sent the time of its request in ms. It stops after about
-// partition.MaxGap offsets, which bounds the fillers.
+// appendBatches commits the whole batches of a response, up to the first that is refused. sourceEnd is the response's
+// high watermark, and sent the time of its request in ms. It stops after about partition.MaxGap offsets, which bounds
+// the fillers.
 func (m *mirror) appendBatches(
 	ctx context.Context, at *partition.Position, batches []byte, sourceEnd, sent int64,
 ) error {
@@ -220,9 +221,9 @@ func (m *mirror) saveEpoch(ctx context.Context, at *partition.Position, epoch in
 	return m.p.Mirror().Change(ctx, at, next, false)
 }
 
-// mayBeOvertaken reports whether the source may have removed a tombstone or marker for a record
-// that is here. It keeps one for delete.retention.ms after it has removed that record. That was
-// after the record was fetched, and after the mirror had last caught up with the source.
+// mayBeOvertaken reports whether compaction at the source may have removed a tombstone or transaction marker for a
+// record that the mirror has. The source keeps those for delete.retention.ms after it removes the record. That removal
+// can only have happened after the record was fetched, and after the mirror last caught up.
 func (m *mirror) mayBeOvertaken(at *partition.Position) bool {
 	compaction := m.p.Tier().Config().Compaction
 	if !compaction.Enabled || at.Start >= at.End {

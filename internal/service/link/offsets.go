@@ -23,16 +23,16 @@ const groupsAtOnce = 100
 // groupsByTopic has the ids of groups in any order, some perhaps twice.
 type groupsByTopic map[string][]string
 
-// of lists a topic's groups for people.
+// of returns a topic's groups, sorted and truncated for display.
 func (g groupsByTopic) of(topic string) []string {
 	return shorten(slices.Compact(slices.Sorted(slices.Values(g[topic]))))
 }
 
-// uncopied names the groups that may not go on here where they stop at the source.
+// uncopied lists the groups that may not resume in this cluster exactly where they stop at the source.
 type uncopied struct {
 	// reading are the groups that have members at the source.
 	reading groupsByTopic
-	// kept are the groups that have read the mirror, and keep other offsets than the source's.
+	// kept are the groups that have consumed from the mirror, and therefore keep their own offsets.
 	kept groupsByTopic
 }
 
@@ -50,15 +50,15 @@ func (u uncopied) warning(topic string) string {
 	return strings.Join(notes, "; ")
 }
 
-// installPositions gives the groups the positions of a reading. One group that fails does not hold up
-// the others: it installs as many as it can, and returns the first error. See offsetPass for final.
+// installOffsets commits the offsets of a snapshot in this cluster. A group that fails does not block the others, and
+// the first error is returned. See offsetPass for final.
 func (d *driver) installPositions(ctx context.Context, r *reading, here Response, final bool) (uncopied, error) {
 	pass, err := newOffsetPass(r.topics, r.md, here.Reports, final)
 	if err != nil {
 		return uncopied{}, err
 	}
 	first := r.incomplete
-	selects := metadata.Matcher(d.link().Groups) // The settings may be newer than the reading.
+	selects := metadata.Matcher(d.link().Groups) // The settings may be newer than the snapshot.
 	converted := func(id string, topics int, err error) {
 		first = cmp.Or(first, aboutGroup(id, err))
 		if topics == 0 && !kerr.IsRetriable(err) {
@@ -156,7 +156,7 @@ func (p *offsetPass) convert(g *kmsg.OffsetFetchResponseGroup, hasMembers bool) 
 	return out, err
 }
 
-// topicOf returns the mirror in which a group has a position, or nil. It notes a group with members.
+// topicOf returns the mirror with the given name, or nil. It records the group if that has members at the source.
 func (p *offsetPass) topicOf(id, name string, hasMembers bool) *metadata.Topic {
 	t := p.topics[name]
 	if t != nil && hasMembers {
@@ -165,7 +165,7 @@ func (p *offsetPass) topicOf(id, name string, hasMembers bool) *metadata.Topic {
 	return t
 }
 
-// position returns the position here for the source's answer about a partition, or a negative one for none.
+// localOffset returns the offset to commit here for a group's offset at the source, or a negative number for none.
 func (p *offsetPass) position(t *metadata.Topic, index int32, offset int64, code int16) (int64, error) {
 	r, known := p.reports.of(t, index)
 	switch {
@@ -179,8 +179,8 @@ func (p *offsetPass) position(t *metadata.Topic, index int32, offset int64, code
 	return min(offset, r.Copied), nil
 }
 
-// sendPositions sends each coordinator of some groups the request for its own, and returns the first
-// error. It adds the groups that keep their own positions to kept.
+// sendOffsets sends each coordinator a request for the groups that it coordinates, and returns the first error. It adds
+// the groups that keep their own offsets to kept.
 func (d *driver) sendPositions(ctx context.Context, ids []string, kept groupsByTopic, request func(ids []string) Request) error {
 	ctx, cancel := clock.WithTimeout(ctx, d.Clock, d.Timeout)
 	defer cancel()
@@ -203,7 +203,7 @@ func (d *driver) sendPositions(ctx context.Context, ids []string, kept groupsByT
 	return first
 }
 
-// commitPositions is the coordinator's side of sendPositions. It returns the groups that keep their own.
+// commitOffsets is the coordinator's side of sendOffsets. It returns the groups that keep their own offsets.
 func commitPositions[T any](
 	ctx context.Context, s *Service, copies map[string]T, commit func(*group.Coordinator, string, T, func([]string, error)),
 ) (groupsByTopic, error) {

@@ -12,8 +12,8 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
 
-// followPositions takes a new reading, and installs those whose results are here. A newer reading
-// never displaces a waiting one, or the groups of a busy source would never advance.
+// syncOffsets takes a new offset snapshot, and installs the pending one if the mirrors have caught up with it. A newer
+// snapshot never replaces a pending one, or the groups of a busy source would never advance.
 func (d *driver) followPositions(ctx context.Context) error {
 	topics := topicsOf(d.Image(), d.name, metadata.Copying, metadata.Draining)
 	if len(topics) == 0 || d.link().Groups == "" {
@@ -42,7 +42,7 @@ func (d *driver) followPositions(ctx context.Context) error {
 	return cmp.Or(fresh.incomplete, d.installErr, d.nameUnplaced(ctx))
 }
 
-// installIfReady installs the waiting reading, unless it must go on waiting. It does not ask the source.
+// installIfReady installs the pending snapshot if it waits for no mirror any more. It does not contact the source.
 func (d *driver) installIfReady(ctx context.Context) {
 	r := d.waiting
 	here := d.surveyQueues(ctx, topicsOf(d.Image(), d.name, metadata.Copying, metadata.Draining))
@@ -59,7 +59,7 @@ func (d *driver) installIfReady(ctx context.Context) {
 	if len(d.awaited) > 0 {
 		return
 	}
-	// The exceptions are stored first, so that a promotion names them whichever node carries it out.
+	// The skipped topics are stored first, so that a promotion reports them whichever node carries it out.
 	if d.installErr = d.storePassedOver(ctx, v.passedOver); d.installErr != nil {
 		return
 	}
@@ -73,7 +73,7 @@ func (d *driver) installIfReady(ctx context.Context) {
 	if err == nil {
 		d.startsHeld = 0
 	}
-	// A group whose position is missing may need the older records, but it must not fill the disks.
+	// A group whose offset was not synced may need the older records, but holding them must not fill the disks.
 	if err == nil || d.startsHeld >= d.Patience {
 		d.releaseStarts(ctx, r, here.Reports)
 	}
@@ -82,7 +82,7 @@ func (d *driver) installIfReady(ctx context.Context) {
 
 var errStartsBehind = errors.New("the mirrors have yet to delete records that the source has deleted")
 
-// copyLastPositions copies positions and log starts at once, for mirrors that have all records.
+// copyFinalOffsets syncs committed offsets and log start offsets without waiting, for mirrors that have all records.
 func (d *driver) copyLastPositions(ctx context.Context, topics []*metadata.Topic) (uncopied, error) {
 	if d.link().Groups == "" {
 		return uncopied{}, nil
@@ -99,10 +99,10 @@ func (d *driver) copyLastPositions(ctx context.Context, topics []*metadata.Topic
 	return groups, err
 }
 
-// notePositions notes what the positions wait for, and the groups that keep their own.
+// noteOffsetSync reports what the offset sync waits for, and the groups that keep their own offsets.
 func (d *driver) notePositions(o *outcome) {
 	if d.waiting != nil && d.waiting.waited >= d.TopicsEvery {
-		o.note("the groups' positions wait for the records or open transactions of %v", shorten(d.awaited))
+		o.note("consumer offset sync is waiting for the records or open transactions of %v", shorten(d.awaited))
 	}
 	if d.link().Groups != "" && !keepsStandbys(d.Image()) {
 		o.note("share groups and groups' configs are copied once all nodes are upgraded")
@@ -113,7 +113,8 @@ func (d *driver) notePositions(o *outcome) {
 	}
 }
 
-// storePassedOver makes metadata.Link.PassedOver name some topics. Those that were promoted by force stay.
+// storeSkipped stores the topics that a snapshot skips in metadata.Link.PassedOver. The entries of topics that were
+// promoted by force are kept.
 func (d *driver) storePassedOver(ctx context.Context, topics map[string]string) error {
 	img := d.Image()
 	next := *d.link()
@@ -130,7 +131,8 @@ func (d *driver) storePassedOver(ctx context.Context, topics map[string]string) 
 	return controller.ChangeLink(ctx, d.Controller, controller.LinkChange{Name: d.name, Link: &next})
 }
 
-// storeTried makes metadata.Link.Tried follow d.kept. complete says that all groups have answered.
+// storeTried stores d.kept, the groups that have consumed from a mirror, in metadata.Link.Tried. complete says that the
+// result of every group is known.
 func (d *driver) storeTried(ctx context.Context, complete bool) error {
 	next := *d.link()
 	tried := map[string][]string{}
@@ -149,25 +151,25 @@ func (d *driver) storeTried(ctx context.Context, complete bool) error {
 	return d.storeNames(ctx, next)
 }
 
-// storeNames commits a copy of the link in which only names of groups have changed.
+// storeNames commits a version of the link in which only the lists of groups have changed.
 func (d *driver) storeNames(ctx context.Context, next metadata.Link) error {
 	next.Version++
 	err := controller.ChangeLink(ctx, d.Controller, controller.LinkChange{Name: d.name, Link: &next})
 	if err == nil && d.version == next.Version-1 {
-		d.version = next.Version // Groups that come and go must not make all duties due each time.
+		d.version = next.Version // Groups that come and go must not make all tasks due each time.
 	}
 	return err
 }
 
-// failoverNotes names all that may let groups skip work after a forced promotion of a link's topics.
+// failoverNotes lists every reason why groups may skip records after a forced promotion of a link's topics.
 func failoverNotes(img *metadata.Image, name string, l *metadata.Link, topics []*metadata.Topic) []string {
 	if !slices.ContainsFunc(topics, func(t *metadata.Topic) bool { return !wasDrained(t) }) {
 		return nil
 	}
 	notes := append(passedOverNotes(img, l), unplacedNotes(img, l)...)
 	for _, topic := range slices.Sorted(maps.Keys(l.Tried)) {
-		if wasForced(img.Topics.At(topic), name) { // Until then notePositions names them.
-			notes = append(notes, fmt.Sprintf("the groups %q had read %s before its promotion, and lack the source's positions: "+
+		if wasForced(img.Topics.At(topic), name) { // Until then noteOffsetSync names them.
+			notes = append(notes, fmt.Sprintf("the groups %q had read %s before its promotion, and lack the source's offsets: "+
 				"if that was a test, set them back with chronik group seek, or they skip work", l.Tried[topic], topic))
 		}
 	}
@@ -177,12 +179,13 @@ func failoverNotes(img *metadata.Image, name string, l *metadata.Link, topics []
 // wasForced reports whether a link has promoted a topic by force. t may be nil.
 func wasForced(t *metadata.Topic, link string) bool { return belongsTo(t, link) && t.Mirror.Forced }
 
-// wasDrained reports whether a topic has got all records and positions for its promotion. t may be nil.
+// wasDrained reports whether a topic had a planned promotion, with all records and offsets synced. t may be nil.
 func wasDrained(t *metadata.Topic) bool {
 	return t != nil && t.Mirror != nil && !t.Mirror.Follows() && !t.Mirror.Forced
 }
 
-// passedOverNotes names every topic that may lack the results of work which groups count as done.
+// skippedNotes lists the topics that an offset snapshot skipped. They may lack the output for input records that groups
+// have already committed.
 func passedOverNotes(img *metadata.Image, l *metadata.Link) []string {
 	byReason := map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(l.PassedOver)) {
@@ -193,7 +196,7 @@ func passedOverNotes(img *metadata.Image, l *metadata.Link) []string {
 	var notes []string
 	for _, why := range slices.Sorted(maps.Keys(byReason)) {
 		notes = append(notes, fmt.Sprintf("after a forced promotion, groups may skip work whose results belong in %v: "+
-			"their positions were copied while such a mirror %s", byReason[why], why))
+			"their offsets were copied while such a mirror %s", byReason[why], why))
 	}
 	return notes
 }

@@ -23,10 +23,11 @@ func (m *mirror) sourceIsGone() bool {
 	return errors.Is(m.obstacle, errGone)
 }
 
-// observeEnd notes an end that the source had at a time in ms or later. end is the mirror's.
+// observeEnd records an end offset that the source had at or after the time when, in ms. end is the mirror's end
+// offset.
 //
-// A mirror may never reach the end of a busy source. So it remembers one end as its goal, and once it
-// has reached that, it counts as synced at the time of the goal.
+// A mirror may never reach the end of a busy source. So it remembers one end as its goal, and once it has reached that,
+// it counts as synced at the time of the goal.
 func (m *mirror) observeEnd(sourceEnd, when, end int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -52,8 +53,7 @@ func (m *mirror) currentState(at *partition.Position) partition.MirrorState {
 	return st
 }
 
-// saveEvery is by how much the committed time of the last contact may be outdated. Each save wakes
-// an idle partition.
+// saveEvery bounds how stale the replicated time of the last sync may get. Each save wakes an idle partition.
 const saveEvery = 5 * time.Minute
 
 // needsSaving reports whether the next leader would know too little about the lag.
@@ -62,7 +62,7 @@ func (m *mirror) needsSaving(at *partition.Position) bool {
 	if at.SourceEnd < 0 || outdatedBy > saveEvery {
 		return true
 	}
-	// With an old time, the next leader of a compacted mirror would take it for overtaken.
+	// With a stale time, the next leader would assume that tombstones may be missing (see mayBeOvertaken).
 	compaction := m.p.Tier().Config().Compaction
 	return compaction.Enabled && outdatedBy > max(compaction.DeleteRetention/4, m.s.OffsetsEvery)
 }

@@ -112,7 +112,7 @@ func (r *runningLink) finishPromotions(ctx context.Context) {
 	}
 }
 
-// finish opens those of some topics to clients whose partitions have stopped being mirrors.
+// finish makes a topic writable once all its partitions have stopped being mirrors.
 func (r *runningLink) finish(ctx context.Context, topics []*metadata.Topic, o *outcome) error {
 	here := r.survey(ctx, "", topics).Reports
 	next := *r.link()

@@ -15,14 +15,14 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
 
-// Kafka's protocol tells only where a share group starts in each partition, which is its first
-// unfinished job. So the jobs that it has finished beyond that one are done again. Chronik also tells
-// these jobs, for groups that let jobs wait or keep them (adminapi.JobsTag).
+// Kafka's protocol exposes only a share group's start offset in each partition, which is its first unfinished record.
+// Records that it has finished beyond that offset are therefore redelivered. A Chronik source also reports those
+// records for groups that delay or keep jobs (adminapi.JobsTag).
 
-// queueStarts has the starts of share groups in this cluster, by Raft group and id.
+// queueStarts has the start offsets of this cluster's share groups, by Raft group and group id.
 type queueStarts map[uint64]map[string]queueStart
 
-// queueStart is a group's start in a partition, with a checksum of its share.Finished.
+// queueStart is a share group's start offset in a partition, with a checksum of its share.Finished.
 type queueStart struct {
 	Start    int64
 	Finished uint64 `json:",omitempty"`
@@ -32,12 +32,12 @@ func newQueueStart(start int64, finished share.Finished) queueStart {
 	return queueStart{start, crc64.Checksum(finished, crc64.MakeTable(crc64.ECMA))}
 }
 
-// surveyQueues is survey with Response.Queues, which keep idle groups from causing writes.
+// surveyQueues is survey with Response.Queues, which lets the sync skip unchanged start offsets.
 func (s *Service) surveyQueues(ctx context.Context, topics []*metadata.Topic) Response {
 	return s.collect(ctx, Request{Topics: namesOf(topics), WithQueues: true})
 }
 
-// reportQueues returns the starts in the partitions of this node's reports.
+// reportQueues returns the start offsets in the partitions of this node's reports.
 func (s *Service) reportQueues(led reports) queueStarts {
 	out := queueStarts{}
 	for id, r := range led {
@@ -60,7 +60,7 @@ func (s *Service) reportQueues(led reports) queueStarts {
 	return out
 }
 
-// shareStarts returns the starts of some share groups that a broker coordinates.
+// shareStarts returns the start offsets of some share groups that a broker coordinates.
 func (c *source) shareStarts(
 	ctx context.Context, addr string, ids []string,
 ) ([]kmsg.DescribeShareGroupOffsetsResponseGroup, error) {
@@ -74,7 +74,7 @@ func (c *source) shareStarts(
 	if err != nil {
 		return nil, err
 	}
-	// Tags refer to the connection's buffer, which the next answer overwrites while this reading waits.
+	// Tags refer to the connection's buffer, which the next response overwrites while this snapshot waits.
 	for _, g := range resp.Groups {
 		for _, t := range g.Topics {
 			for i := range t.Partitions {
@@ -88,7 +88,7 @@ func (c *source) shareStarts(
 	return resp.Groups, nil
 }
 
-// convertStarts is convert for a share group. It leaves out the starts that the group has here already.
+// convertStarts is convert for a share group. It leaves out the start offsets that the group has here already.
 func (p *offsetPass) convertStarts(
 	g *kmsg.DescribeShareGroupOffsetsResponseGroup, hasMembers bool, here queueStarts,
 ) (out []group.CopiedStarts, err error) {
@@ -121,7 +121,7 @@ func (p *offsetPass) convertStarts(
 	return out, err
 }
 
-// finishedJobs returns those that a source has named in a partition, as far as they are copied.
+// finishedJobs returns the finished records that the source reports for a partition, below the offset copied.
 func finishedJobs(tags *kmsg.Tags, copied int64) share.Finished {
 	jobs, err := adminapi.Get[adminapi.Jobs](tags, adminapi.JobsTag)
 	if err != nil {
@@ -130,7 +130,7 @@ func finishedJobs(tags *kmsg.Tags, copied int64) share.Finished {
 	return share.EncodeFinished(share.Finished(jobs.Finished).Below(copied))
 }
 
-// groupError returns the error of an answer about a group's positions. A deleted group has none.
+// groupError returns the error of a response about a group's offsets. A deleted group has none.
 func groupError(code int16) error {
 	if code == kerr.GroupIDNotFound.Code {
 		return nil

@@ -13,43 +13,42 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// A group writes its results before it moves its position, and deletes its input only after that. So
-// the link reads in the opposite order: log starts, positions, and the ends of all topics. Once the
-// mirrors have the decided records up to those ends, they have the results of all work before those
-// positions.
+// A consumer writes its output before it commits its offset, and deletes its input only after that. So the link reads
+// in the opposite order: log start offsets, committed offsets, and the high watermarks of all topics. Once the mirrors'
+// last stable offsets reach those watermarks, the mirrors have the output for all input below the committed offsets.
 
-// unknownEnd stands for an end that the source has not told. No mirror reaches it.
+// unknownEnd stands for an end offset that the source has not reported. No mirror reaches it.
 const unknownEnd = math.MaxInt64
 
-// reading is what the link has read of its source's groups in one pass.
+// offsetSnapshot has the offsets that the link has read from its source in one pass.
 type reading struct {
 	// topics are the mirrors as they were before anything was read.
 	topics []*metadata.Topic
 	starts offsets
 	groups []kmsg.OffsetFetchResponseGroup
 	queues []kmsg.DescribeShareGroupOffsetsResponseGroup
-	// incomplete says why some group's position may be missing.
+	// incomplete says why some group's offset may be missing.
 	incomplete error
-	// md is from after the positions. These name their topics without ids, and md shows that the names
-	// still meant the mirrors' sources.
+	// md is read after the groups' offsets. Those identify topics only by name, and md proves that the names still
+	// referred to the mirrors' sources.
 	md *sourceMetadata
 	// ends are the high watermarks of all partitions that have a mirror, or are about to get one.
 	ends offsets
 	// taken are the selected topics that get no mirror, because this cluster has their names already.
 	taken []string
-	// waited is for how long the reading has waited while the source answered. The time after the loss
-	// of a source does not count, because the missing results will never come.
+	// waited is for how long the snapshot has been pending while the source was reachable. The time after the loss of a
+	// source does not count, because the missing records will never arrive.
 	waited time.Duration
 }
 
-// read reads the log starts of some mirrors, and then the groups' positions. See source.committed for stable.
+// read reads the log starts of some mirrors, and then the groups' offsets. See source.committed for stable.
 func (d *driver) read(ctx context.Context, topics []*metadata.Topic, stable bool) (*reading, error) {
 	md, err := d.source.describe(ctx, namesOf(topics))
 	if err != nil {
 		return nil, err
 	}
 	r := &reading{topics: topics}
-	r.starts, _ = d.source.offsets(ctx, logStart, md.leaders(topics...)...) // The others stay where they are.
+	r.starts, _ = d.source.offsets(ctx, logStart, md.leaders(topics...)...) // Missing start offsets don't advance.
 	listErr := d.listGroups(ctx)
 	readErr := d.readPositions(ctx, r, stable)
 	r.incomplete = cmp.Or(listErr, readErr)
@@ -57,7 +56,7 @@ func (d *driver) read(ctx context.Context, topics []*metadata.Topic, stable bool
 	return r, err
 }
 
-// readEnds completes a reading. It makes the next pass over topics due if the source has new partitions.
+// readEnds completes a snapshot. It makes the next pass over topics due if the source has new partitions.
 func (d *driver) readEnds(ctx context.Context, r *reading) error {
 	theirs, err := d.source.mirrors(ctx)
 	if err != nil {
@@ -99,8 +98,8 @@ func (o offsets) update(later offsets) {
 	}
 }
 
-// void reports whether one of the reading's mirrors was promoted or deleted, and so will never get
-// the results that it lacks.
+// obsolete reports whether one of the snapshot's mirrors was promoted or deleted, and so will never get the records
+// that it lacks.
 func (r *reading) void(img *metadata.Image) bool {
 	for _, before := range r.topics {
 		t := img.TopicsByID.At(before.ID)
@@ -111,18 +110,18 @@ func (r *reading) void(img *metadata.Image) bool {
 	return false
 }
 
-// verdict is the decision about a waiting reading.
+// snapshotDecision says whether a pending snapshot can be installed.
 type verdict struct {
-	// awaited has the topics for which the reading goes on waiting.
+	// awaited has the topics for which the snapshot goes on waiting.
 	awaited map[string]bool
-	// passedOver says of each other topic that lacks records why the reading does not wait for it.
+	// skipped has the other lagging topics, each with the reason why the snapshot does not wait for it.
 	passedOver map[string]string
-	// excused has an end for each of their partitions that lacks any. Later readings do not wait for
-	// the partition either, until it has reached that end.
+	// exemptUntil has the missed end offset of each lagging partition of those topics. Later snapshots skip the
+	// partition too, until it has reached that offset.
 	excused offsets
 }
 
-// judge decides whether a reading may be installed. excused is from the verdict on the last one.
+// evaluate decides whether a snapshot may be installed. exemptUntil comes from the decision on the previous snapshot.
 func (r *reading) judge(img *metadata.Image, here reports, excused offsets, limits Limits) verdict {
 	v := verdict{awaited: map[string]bool{}, passedOver: map[string]string{}, excused: offsets{}}
 	for _, name := range r.taken {
@@ -160,7 +159,7 @@ func progressOf(t *metadata.Topic, index int32, here reports) report {
 	return p
 }
 
-// excuseFor says why a partition lacks records, and for how long positions wait for them.
+// lagReason says why a partition lacks records, and for how long a snapshot waits for them.
 func excuseFor(p report, limits Limits) (why string, patience time.Duration) {
 	switch {
 	case p.Failure != "":

@@ -18,8 +18,8 @@ import (
 // same comparison finds a truncation or a new topic of that name. It is made for each new leader epoch,
 // which gets a new cursor, and after each error.
 
-// checkConnection makes all mirrors compare their last batches again if an answer came over a new
-// connection. It reports whether the answer is void, because its request relied on the old connection.
+// checkConnection makes all mirrors compare their last batches again if a response came over a new connection. It
+// reports whether the response must be discarded, because its request relied on the old connection.
 func (f *fetcher) checkConnection(due []*cursor) (void bool) {
 	if f.dialed == f.source.dialed {
 		return false
@@ -52,12 +52,12 @@ func firstBatch(batches []byte) (batch, error) {
 	return batch{h, batches[:h.Size()]}, nil
 }
 
-// resume takes the first batch off the answer, and reports whether it is the mirror's last. If not,
-// the answer must be dropped.
+// resume takes the first batch off the response, and reports whether it is the mirror's last. If not, the response must
+// be dropped.
 func (c *cursor) resume() (bool, error) {
 	batches := c.answer.RecordBatches
 	if len(batches) == 0 {
-		// Unless other partitions have filled the answer, compaction has removed the batch.
+		// Unless other partitions have filled the response, compaction has removed the batch.
 		if !c.crowded && c.answer.HighWatermark == c.at.End && c.p.Tier().Config().Compaction.Enabled {
 			c.resumed = true
 		}
@@ -65,7 +65,7 @@ func (c *cursor) resume() (bool, error) {
 	}
 	theirs, err := firstBatch(batches)
 	if errors.Is(err, record.ErrTruncated) {
-		return false, nil // Other partitions have filled the answer.
+		return false, nil // Other partitions have filled the response.
 	}
 	if err != nil {
 		return false, fmt.Errorf("the source sends a damaged batch at offset %d: %w", c.at.End-1, err)

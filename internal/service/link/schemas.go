@@ -20,14 +20,14 @@ import (
 var errOwnSchemas = errors.New("the source's schemas are not copied, because this cluster has that topic already: " +
 	"if it has no schemas that you need, set its schema.registry=false and delete it; otherwise give the link --exclude _schemas")
 
-// reservesIDs reports whether the ids in the mirrors' records can be kept free: the link has a mirror
-// of the schemas, or this cluster has no schemas yet.
+// reservesIDs reports whether the schema ids in the mirrors' records can be reserved. They can if the link mirrors
+// _schemas, or if this cluster has no schemas yet.
 func (r *runningLink) reservesIDs() bool {
 	t := r.Image().Topics.At(metadata.SchemasTopic)
 	return t == nil || belongsTo(t, r.name) && t.Mirror.ReadOnly()
 }
 
-// copySchemaFloor raises the floor to the source's. Only Chronik names one.
+// copySchemaFloor raises the schema id floor to the source's. Only a Chronik source reports one.
 func (d *driver) copySchemaFloor(ctx context.Context) error {
 	if !d.reservesIDs() {
 		return nil

@@ -15,9 +15,9 @@ import (
 
 // Conn is a connection to a broker of a source. One goroutine at a time uses it.
 type Conn interface {
-	// Ask sets a request's version, sends it, and returns the answer, whose byte slices are valid
-	// until the next call. A version that is set in a Fetch is the newest that may be used. After
-	// any other error than errors.ErrUnsupported the connection must be closed.
+	// Ask sets a request's version, sends it, and returns the response, whose byte slices are valid until the next
+	// call. A version that is set in a Fetch is the newest that may be used. After any other error than
+	// errors.ErrUnsupported the connection must be closed.
 	Ask(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
 	Close()
 }
@@ -94,8 +94,8 @@ func text(s *string) string {
 
 func address(host string, port int32) string { return net.JoinHostPort(host, fmt.Sprint(port)) }
 
-// ask sends a request to a broker, or to any for the empty address. Brokers close connections that are
-// idle, or whose login has expired, so it tries a new connection if an old one breaks.
+// ask sends a request to a broker, or to any for the empty address. Brokers close connections that are idle, or whose
+// SASL session has expired, so it tries a new connection if an old one breaks.
 func ask[R kmsg.Response](ctx context.Context, c *source, addr string, req kmsg.Request) (R, error) {
 	var none R
 	reused := c.conns[addr] != nil
@@ -106,7 +106,7 @@ func ask[R kmsg.Response](ctx context.Context, c *source, addr string, req kmsg.
 	timeout := c.s.Timeout
 	switch kmsg.Key(req.Key()) {
 	case kmsg.Fetch:
-		timeout *= 6 // The answer may have megabytes, and come over a slow line.
+		timeout *= 6 // The response may have megabytes, and come over a slow line.
 	case kmsg.FindCoordinator, kmsg.OffsetFetch:
 		timeout *= 3 // An old broker takes a round trip for each group.
 	}
@@ -127,8 +127,8 @@ func ask[R kmsg.Response](ctx context.Context, c *source, addr string, req kmsg.
 	return none, err
 }
 
-// askChronik returns a tagged field of the answer to a query about the source's own links. It returns
-// the zero value for other servers than Chronik.
+// askChronik returns a tagged field of the response to a query about the source's own links. It returns the zero value
+// for other servers than Chronik.
 func askChronik[T any](ctx context.Context, c *source, tag uint32) (T, error) {
 	var none T
 	req := kmsg.NewPtrDescribeClusterRequest()

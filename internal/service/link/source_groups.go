@@ -55,8 +55,7 @@ func (d *driver) listGroups(ctx context.Context) error {
 	return err
 }
 
-// readPositions adds as many positions of d.groups to a reading as the source tells, and returns the
-// first error.
+// readGroupOffsets adds as many offsets of d.groups to a snapshot as the source returns, and returns the first error.
 func (d *driver) readPositions(ctx context.Context, r *reading, stable bool) error {
 	var first error
 	silent := map[string]bool{} // Each broker that does not answer is waited for only once.
@@ -82,7 +81,7 @@ func (d *driver) readPositions(ctx context.Context, r *reading, stable bool) err
 	return first
 }
 
-// readCoordinator adds the positions of some groups of one broker to a reading.
+// readCoordinator adds the offsets of some groups of one broker to a snapshot.
 func (d *driver) readCoordinator(ctx context.Context, r *reading, addr string, ids []string, stable bool) error {
 	var shares, others []string
 	for _, id := range ids {

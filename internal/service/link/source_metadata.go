@@ -15,7 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// sourceMetadata is the source's answer to a Metadata request.
+// sourceMetadata is the source's response to a Metadata request.
 type sourceMetadata struct {
 	brokers []string // addresses, sorted
 	topics  map[string]*sourceTopic
@@ -46,7 +46,7 @@ var (
 	errNoLeader = errors.New("it has no leader at the source")
 )
 
-// describe returns the metadata of some topics, or of all for nil. It lets the source create none.
+// describe returns the metadata of some topics, or of all for nil. It never triggers automatic topic creation.
 func (c *source) describe(ctx context.Context, names []string) (*sourceMetadata, error) {
 	req := &kmsg.MetadataRequest{}
 	if names != nil {

@@ -9,16 +9,16 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// Kafka Streams deletes the records that it has finished. The positions here are older than the
-// source's and still need them, so a mirror's log start moves only as far as the driver has released it.
+// Kafka Streams deletes the records that it has processed. The committed offsets in this cluster lag behind the
+// source's and still need those records, so a mirror's log start offset advances only as far as the driver allows.
 
-// release lets the log start of a partition follow its source's up to an offset.
+// release allows a partition's log start offset to follow its source's up to Start.
 type release struct {
 	Round int32
 	Start int64
 }
 
-// keepsStandbys reports whether all nodes have transport.StandbyVersion.
+// supportsStandbys reports whether all nodes have transport.StandbyVersion.
 func keepsStandbys(img *metadata.Image) bool {
 	for _, n := range img.Nodes {
 		if n.Version < transport.StandbyVersion {
@@ -28,7 +28,7 @@ func keepsStandbys(img *metadata.Image) bool {
 	return true
 }
 
-// releaseStarts tells the leaders the log starts of a reading, and reports whether any has yet to move.
+// releaseStarts sends a snapshot's log start offsets to the leaders, and reports whether any has yet to advance.
 func (d *driver) releaseStarts(ctx context.Context, r *reading, here reports) bool {
 	releases := map[uint64]release{}
 	for _, t := range r.topics {
@@ -42,11 +42,11 @@ func (d *driver) releaseStarts(ctx context.Context, r *reading, here reports) bo
 	if len(releases) == 0 || !keepsStandbys(d.Image()) {
 		return false
 	}
-	d.collect(ctx, Request{Releases: releases}) // A leader that misses this is told with the next reading.
+	d.collect(ctx, Request{Releases: releases}) // A leader that misses this is told with the next snapshot.
 	return true
 }
 
-// takeReleases is the leaders' side of releaseStarts. The fetchers move the starts.
+// takeReleases is the leaders' side of releaseStarts. The fetchers advance the log start offsets.
 func (s *Service) takeReleases(releases map[uint64]release) {
 	led := s.ledMirrors()
 	for id, r := range releases {

@@ -39,7 +39,7 @@ func (d *driver) copyTopics(ctx context.Context, o *outcome) error {
 			missing = nil // An earlier ACL could allow what the source denies.
 		}
 		o.problem("copying groups' configs", d.copyGroupConfigs(ctx, o))
-		o.problem("copying the floor of schemas' ids", d.copySchemaFloor(ctx))
+		o.problem("copying the schema id floor", d.copySchemaFloor(ctx))
 	}
 	for chunk := range slices.Chunk(missing, topicsAtOnce) {
 		for _, r := range d.Controller.CreateTopics(ctx, chunk, false) {
@@ -188,7 +188,7 @@ func (d *driver) updateTopics(ctx context.Context, topics []*metadata.Topic, o *
 		}
 	}
 	if unguarded != nil {
-		o.note("%v demand a schema at the source, but not here: that is copied once the link has a mirror of %s with %s=true, "+
+		o.note("%v have schema validation enabled at the source, but not here: that is copied once the link has a mirror of %s with %s=true, "+
 			"and all nodes are upgraded", shorten(unguarded), metadata.SchemasTopic, config.RegistryMark)
 	}
 	for chunk := range slices.Chunk(changes, topicsAtOnce) {
@@ -199,8 +199,8 @@ func (d *driver) updateTopics(ctx context.Context, topics []*metadata.Topic, o *
 	return nil
 }
 
-// withoutDoubtful returns some mirrors without those whose name may mean another topic at the source by
-// now. That can't be ruled out for one without an id, unless all its partitions are being copied.
+// withoutAmbiguous filters out the mirrors whose source topic may have been deleted and recreated. For a source without
+// a topic id, that is ruled out only while all its partitions are being copied.
 func (d *driver) withoutDoubtful(ctx context.Context, topics []*metadata.Topic) []*metadata.Topic {
 	lacksID := func(t *metadata.Topic) bool { return t.Mirror.Topic == uuid.Nil && t.Mirror.Stage == metadata.Copying }
 	if !slices.ContainsFunc(topics, lacksID) {

@@ -14,26 +14,26 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// A new group's first position waits for its results like any other. If the source is lost meanwhile,
-// the group begins where its auto.offset.reset says, and may skip work. So the link names such groups in
-// metadata.Link.Unplaced while the source still answers.
+// A new group's first committed offset waits in a snapshot like any other. If the source is lost meanwhile, the group
+// starts where its auto.offset.reset says, and may skip records. So the link records such unsynced groups in
+// metadata.Link.Unplaced while the source is still reachable.
 
 const (
-	// maxUnplaced bounds metadata.Link.Unplaced.
+	// maxUnsynced bounds metadata.Link.Unplaced.
 	maxUnplaced = 1000
-	// placesAtOnce bounds the places of one request.
+	// groupPartitionsAtOnce bounds the length of Request.Places.
 	placesAtOnce = 2000
 )
 
-// place is a partition in which a group has a position at the source.
+// groupPartition is a group and a partition in which it has a committed or start offset at the source.
 type place struct {
 	Group string
 	Share bool `json:",omitempty"`
 	record.TopicPartition
 }
 
-// places returns the reading's places in the partitions that are copied. complete says that the source
-// has told all of them.
+// groupPartitions returns the snapshot's group partitions, for the partitions that are mirrored. complete says that the
+// source has reported all of them.
 func (r *reading) places() (all []place, complete bool) {
 	complete = r.incomplete == nil
 	add := func(at place, offset int64) {
@@ -61,8 +61,8 @@ func (r *reading) places() (all []place, complete bool) {
 	return all, complete
 }
 
-// nameUnplaced stores which groups of the newest reading lack a position here. It asks the nodes only
-// about the places that were not filled at its last call.
+// storeUnsynced stores which groups of the newest snapshot lack an offset in this cluster. It asks the nodes only about
+// the group partitions that were not synced at its last call.
 func (d *driver) nameUnplaced(ctx context.Context) error {
 	if !keepsStandbys(d.Image()) {
 		return nil
@@ -96,8 +96,11 @@ func (d *driver) nameUnplaced(ctx context.Context) error {
 	return d.storeNames(ctx, next)
 }
 
-// decideUnplaced returns the next metadata.Link.Unplaced. A group stays in it if none of its places is
-// in the topic for which it was named, and untold says that places of that topic may be missing.
+// decideUnsynced returns the next metadata.Link.Unplaced, which maps each unsynced group to one topic in which it lacks
+// an offset.
+//
+// An earlier entry is kept if the snapshot can't confirm or refute it. That is so if the snapshot has no offset of the
+// group in that topic, and mayBeIncomplete says that it may lack some of the topic's offsets.
 func decideUnplaced(all []place, filled map[place]bool, before map[string]string, untold func(topic string) bool) map[string]string {
 	next := map[string]string{}
 	told := map[string]bool{}
@@ -118,7 +121,7 @@ func decideUnplaced(all []place, filled map[place]bool, before map[string]string
 	return next
 }
 
-// filledPlaces returns those of some places in which this node knows the group to have a position.
+// filterSynced returns those of the group partitions for which this node has a committed or start offset.
 func (s *Service) filledPlaces(ctx context.Context, places []place) []place {
 	var filled []place
 	asked := map[string][]record.TopicPartition{}
@@ -157,7 +160,7 @@ func (s *Service) hasShareState(at place) (has bool) {
 	return has
 }
 
-// unplacedNotes names the groups that may skip work for lack of a position.
+// unsyncedNotes lists the groups that may skip records because they have no offset in this cluster.
 func unplacedNotes(img *metadata.Image, l *metadata.Link) []string {
 	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(l.Unplaced)), func(id string) bool {
 		t := img.Topics.At(l.Unplaced[id])
@@ -169,6 +172,6 @@ func unplacedNotes(img *metadata.Image, l *metadata.Link) []string {
 	if len(l.Unplaced) == maxUnplaced {
 		ids = append(ids, "and perhaps more")
 	}
-	return []string{fmt.Sprintf("the groups %q lack positions here that they have at the source: after a forced promotion, "+
+	return []string{fmt.Sprintf("the groups %q lack offsets here that they have at the source: after a forced promotion, "+
 		"set those with chronik group seek, or the groups begin where their auto.offset.reset says, and may skip work", ids)}
 }

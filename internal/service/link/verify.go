@@ -72,8 +72,8 @@ func (v *verifier) run(ctx context.Context, from int64) error {
 	return nil
 }
 
-// compareBounds compares the ends and the numbers of partitions. It sets found.Next and found.End to
-// the range of decided records that both sides have.
+// compareBounds compares the ends and the numbers of partitions. It sets found.Next and found.End to the range that
+// both sides have below their last stable offsets.
 func (v *verifier) compareBounds(ctx context.Context, from int64, sourcePartitions int) error {
 	c := &v.found
 	c.End = v.p.LastStable()
@@ -113,7 +113,7 @@ func (v *verifier) sourceOffset(ctx context.Context, kind offsetKind) (int64, er
 	return got[v.leader.TopicPartition], err
 }
 
-// compareNext fetches once from each side, and compares the range that both answers cover.
+// compareNext fetches once from each side, and compares the range that both responses cover.
 func (v *verifier) compareNext(ctx context.Context) error {
 	c := &v.found
 	theirs, err := v.fetchSource(ctx, c.Next)

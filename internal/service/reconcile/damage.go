@@ -17,25 +17,27 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
-// LogDamaged handles damage that was found in the write-ahead log while the node runs. The replica
-// whose log is damaged is fenced, because after a restart it would lack votes that it has given and
-// entries that it has acknowledged.
+// LogDamaged handles corruption that was found in the write-ahead log while the node runs. The replica whose log is
+// corrupt is fenced, because after a restart it would lack votes that it has given and entries that it has
+// acknowledged.
 func (r *Reconciler) LogDamaged(h wal.Hit) {
 	d := h.Damage
 	switch h.Group {
 	case 0:
-		r.cfg.Logger.Error("the write-ahead log is damaged where no group needs it any more; if this is logged again after the file has been reused, replace the disk", "file", d.File, "offset", d.Offset, "reason", d.Reason)
+		r.cfg.Logger.Error("the write-ahead log is corrupt in a part that no Raft group needs any more; "+
+			"if this is logged again after the file has been reused, replace the disk",
+			"file", d.File, "offset", d.Offset, "reason", d.Reason)
 	case metadata.MetadataGroup:
 		r.cfg.Fail(damagedMetadata(&d))
 	default:
-		r.cfg.Logger.Error("the write-ahead log is damaged: the group's replica on this node is taken out of it", "group", h.Group, "file", d.File, "offset", d.Offset, "reason", d.Reason)
+		r.cfg.Logger.Error("the write-ahead log is corrupt: fencing this node's replica of the Raft group",
+			"group", h.Group, "file", d.File, "offset", d.Offset, "reason", d.Reason)
 		r.cfg.Quarantine(h.Group, d)
 	}
 }
 
-// Fenced says that a replica was fenced (package multiraft), with the reason. If that is damage,
-// the replica will be replaced. If it is the replica of the metadata, the node stops. Fenced does
-// not block.
+// Fenced is called when a replica was fenced (package multiraft), with the reason. A corrupt replica will be replaced.
+// If it is the metadata replica, the node stops. Fenced does not block.
 func (r *Reconciler) Fenced(raftGroup, replica uint64, err error) {
 	if raftGroup == metadata.MetadataGroup {
 		r.cfg.Fail(fmt.Errorf("the cluster's metadata on this node can't be trusted any more: %w; restart the node, and if it says so again, "+
@@ -48,12 +50,12 @@ func (r *Reconciler) Fenced(raftGroup, replica uint64, err error) {
 }
 
 func damagedMetadata(d *wal.Damage) error {
-	return fmt.Errorf("the cluster's metadata on this node is damaged (%s offset %d: %s): its vote can't be trusted; "+
+	return fmt.Errorf("the cluster's metadata on this node is corrupt (%s offset %d: %s): its vote can't be trusted; "+
 		"restart the node, and if it says so again, keep its directory and start it with an empty --data-dir", d.File, d.Offset, d.Reason)
 }
 
-// beyondRepair says whether an error means that a replica must be replaced, because its log, or the
-// record of its applied state, was damaged after it had been made durable.
+// beyondRepair says whether an error means that a replica must be replaced, because its log, or the record of its
+// applied state, was corrupt after it had been made durable.
 func beyondRepair(err error) bool {
 	var log *multiraft.DamagedError
 	var files *store.UnusableError
@@ -112,8 +114,8 @@ func (r *replacer) run(ctx context.Context) {
 	}
 }
 
-// step makes one request for each damaged replica, and says whether some must be repeated.
-// Requests run together, so that the waits for Raft groups that commit nothing do not add up.
+// step makes one request for each corrupt replica, and says whether some must be repeated. Requests run together, so
+// that the waits for Raft groups that commit nothing do not add up.
 func (r *replacer) step(ctx context.Context) (again bool) {
 	r.mu.Lock()
 	all := slices.Clone(r.damaged)
@@ -136,9 +138,9 @@ func (r *replacer) step(ctx context.Context) (again bool) {
 	return again
 }
 
-// replace asks the controller to replace a damaged replica. First a quorum must confirm the Raft
-// group's leader without this replica, which is fenced, and that leader must know of no damage of
-// its own. Otherwise this replica may have the only sound copy of some records.
+// replace asks the controller to replace a corrupt replica. First a quorum must confirm the Raft group's leader without
+// this replica, which is fenced, and that leader must know of no corruption of its own. Otherwise this replica may have
+// the only intact copy of some records.
 func (r *replacer) replace(ctx context.Context, d *damagedReplica) error {
 	ref, exists := r.cfg.Metadata.Image().Groups.Get(d.raftGroup)
 	if !exists {
@@ -159,12 +161,12 @@ func (r *replacer) replace(ctx context.Context, d *damagedReplica) error {
 	return r.cfg.Controller.ReplaceReplica(ctx, d.raftGroup, d.replica, confirmed)
 }
 
-// keepFenced durably marks a replica's log as damaged, so that the replica never runs again. The
-// controller relies on the confirmation, however late the request arrives. Without the mark, a
-// restart might not find the damage, and the replica could become a needed voter until then.
+// keepFenced durably marks a replica's log as corrupt, so that the replica never runs again. The controller relies on
+// the confirmation, however late the request arrives. Without the mark, a restart might not find the corruption, and
+// the replica could become a needed voter until then.
 //
-// A restart may be the only way for a partition to get a majority again. So the leader must first
-// confirm that no change of members under way needs the replica. That costs it an entry.
+// A restart may be the only way for a partition to get a majority again. So the leader must first confirm that no
+// change of members under way needs the replica. That costs it an entry.
 func (r *replacer) keepFenced(ctx context.Context, d *damagedReplica, log uint64) error {
 	if _, confirmed, err := r.cfg.askMembers(ctx, d.raftGroup, d.replica); err != nil || !confirmed {
 		return fmt.Errorf("%w: the replica's vote may be needed: %w", controller.ErrNoQuorum, cmp.Or(err, errNoAnswer))
@@ -183,14 +185,14 @@ func (r *replacer) logOutcome(d *damagedReplica, err error) {
 	logger := r.cfg.Logger.With("group", d.raftGroup, "replica", d.replica)
 	switch {
 	case err == nil:
-		logger.Warn("a replica that can't be trusted any more is replaced")
+		logger.Warn("replacing a corrupt replica")
 		return
 	case err.Error() == d.refusal:
 		return
 	case errors.Is(err, controller.ErrNoQuorum), errors.Is(err, controller.ErrPolicy):
-		logger.Error("a replica that can't be trusted any more is NOT replaced", "error", err)
+		logger.Error("a corrupt replica is NOT replaced", "error", err)
 	default:
-		logger.Warn("a damaged replica could not be replaced yet; it is tried again", "error", err)
+		logger.Warn("a corrupt replica could not be replaced yet; retrying", "error", err)
 	}
 	d.refusal = err.Error()
 }

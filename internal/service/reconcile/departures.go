@@ -23,21 +23,20 @@ import (
 // leadership, and then returns the members (rpc.MethodMembers).
 
 const (
-	// membersTimeout bounds one question for the members of a Raft group, and askAgainAfter is the
-	// time until the next.
+	// membersTimeout bounds one membership query, and askAgainAfter is the time until the next.
 	membersTimeout = 2 * time.Second
 	askAgainAfter  = 500 * time.Millisecond
-	// maxQuestions is how many Raft groups are asked at a time.
+	// maxQueries is how many Raft groups are asked at a time.
 	maxQuestions = 64
 )
 
 var (
 	errNoAnswer      = errors.New("no leader of the partition can be asked, or it has no majority")
-	errLeaderDamaged = errors.New("the partition's leader has damaged records")
+	errLeaderDamaged = errors.New("the partition's leader has corrupt records")
 )
 
-// questionTimeout bounds a question for the members. One that names a fenced replica waits for an
-// entry, which may queue behind many records or a slow disk.
+// queryTimeout bounds a membership query. One that names a fenced replica waits for an entry, which may queue behind
+// many records or a slow disk.
 func questionTimeout(fenced uint64) time.Duration {
 	if fenced != 0 {
 		return replaceTimeout
@@ -45,17 +44,16 @@ func questionTimeout(fenced uint64) time.Duration {
 	return membersTimeout
 }
 
-// HandleMembers answers a call of rpc.MethodMembers. The request is the id of the Raft group as a
-// uvarint. The id of a fenced replica may follow: the leader then does not make it a needed voter
-// (multiraft.Replica.ConfirmWithout).
+// HandleMembers answers a call of rpc.MethodMembers. The request is the id of the Raft group as a uvarint. The id of a
+// fenced replica may follow: the leader then does not make it a needed voter (multiraft.Replica.ConfirmWithout).
 //
-// The answer is 0 if the node does not lead, or if no quorum confirms it, and 2 if its damage keeps
-// it from answering. Otherwise it begins with 1, and has the replica id of each member and its node
-// plus 1 (0: unknown), as uvarints.
+// The response is 0 if the node does not lead, or if no quorum confirms it, and 2 if its corruption keeps it from
+// answering. Otherwise it begins with 1, and has the replica id of each member and its node plus 1 (0: unknown), as
+// uvarints.
 func (r *Reconciler) HandleMembers(ctx context.Context, body []byte) ([]byte, error) {
 	id, n := binary.Uvarint(body)
 	if n <= 0 {
-		return nil, errors.New("a question for a Raft group's members that does not decode")
+		return nil, errors.New("malformed Raft membership request")
 	}
 	fenced, _ := binary.Uvarint(body[n:])
 	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, questionTimeout(fenced))
@@ -75,9 +73,9 @@ func (r *Reconciler) HandleMembers(ctx context.Context, body []byte) ([]byte, er
 	return answer, nil
 }
 
-// confirmedMembers returns the members of a Raft group that this node leads, once a quorum has
-// confirmed that it does. It refuses while the replica here is damaged: the replica that is to be
-// deleted may have the only sound copy of some records.
+// confirmedMembers returns the members of a Raft group that this node leads, once a quorum has confirmed that it does.
+// It refuses while the replica here is corrupt: the replica that is to be deleted may have the only intact copy of some
+// records.
 func (c *Config) confirmedMembers(ctx context.Context, raftGroup, fenced uint64) ([]multiraft.Member, error) {
 	r, ok := c.RaftGroup(raftGroup)
 	if !ok {
@@ -113,9 +111,8 @@ func (c *Config) confirmedMembers(ctx context.Context, raftGroup, fenced uint64)
 	return a.members, errors.Join(a.err, late)
 }
 
-// askMembers asks the leader of a Raft group for its members. known is false if the leader's
-// release can't tell them. A leader with damaged records refuses. fenced is 0, or a replica that
-// the leader must do without from now on.
+// askMembers asks the leader of a Raft group for its members. known is false if the leader's release can't tell them. A
+// leader with corrupt records refuses. fenced is 0, or a replica that the leader must do without from now on.
 func (c *Config) askMembers(ctx context.Context, raftGroup, fenced uint64) (members []multiraft.Member, known bool, err error) {
 	ctx, cancel := clock.WithTimeout(ctx, c.Clock, questionTimeout(fenced))
 	defer cancel()
@@ -149,29 +146,28 @@ func (c *Config) askMembers(ctx context.Context, raftGroup, fenced uint64) (memb
 	return members, true, nil
 }
 
-// leftover is a replica on this node that the metadata do not give to it any more.
+// leftover is an orphaned replica: it is on this node, but the metadata no longer assign it here.
 type leftover struct {
 	raftGroup uint64
-	// replica is its id. 0: it is not open, and the node only knows its log.
+	// replica is its id, or 0 if it is not open and the node knows only its log.
 	replica, log uint64
-	// damaged says that the replica is fenced, and that others take its place: it may still be a
-	// member.
+	// damaged says that the replica is fenced, and is being replaced. It may still be a member.
 	damaged bool
 }
 
-// departures asks the Raft groups of leftovers whether these may be deleted.
+// departures asks the Raft groups of orphaned replicas whether those may be deleted.
 type departures struct {
 	cfg     *Config
-	answers func() // is called when mayGo begins to return true for a leftover; must not block
+	answers func() // is called when mayDelete begins to return true for a leftover; must not block
 	wake    chan struct{}
 
 	mu    sync.Mutex
 	asked map[leftover]bool // true: it may be deleted
-	// warned are those of asked that were logged as kept for their leader's damage.
+	// warned are those of asked that were logged as kept for their leader's corruption.
 	warned []leftover
 }
 
-// mayGo reports whether a leftover may be deleted. If this is not known yet, step asks the Raft
+// mayDelete reports whether a leftover may be deleted. If this is not known yet, step asks the Raft
 // group in the background. The answer for a log stays until keepLogs forgets it.
 func (d *departures) mayGo(x leftover) bool {
 	d.mu.Lock()
@@ -187,7 +183,7 @@ func (d *departures) mayGo(x leftover) bool {
 	return may
 }
 
-// keepLogs forgets the questions and answers for all logs but these.
+// keepLogs forgets the queries and answers for all logs but these.
 func (d *departures) keepLogs(logs map[leftover]bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -210,7 +206,7 @@ func (d *departures) run(ctx context.Context) {
 func (d *departures) step(ctx context.Context) (again bool) {
 	var open []leftover
 	d.mu.Lock()
-	img := d.cfg.Metadata.Image() // under the lock, so that no question comes from a later image
+	img := d.cfg.Metadata.Image() // under the lock, so that no query comes from a later image
 	for x, may := range d.asked {
 		if _, exists := img.Groups.Get(x.raftGroup); !exists {
 			delete(d.asked, x) // deleted with its topic
@@ -257,7 +253,7 @@ func (d *departures) isNoMember(ctx context.Context, x leftover) bool {
 		return false
 	}
 	if !known || x.damaged {
-		return true // the leader has a quorum without the damaged replica
+		return true // the leader has a quorum without the corrupt replica
 	}
 	ref := d.cfg.Metadata.Image().Groups.At(x.raftGroup)
 	stays := slices.ContainsFunc(members, func(m multiraft.Member) bool {
@@ -267,7 +263,8 @@ func (d *departures) isNoMember(ctx context.Context, x leftover) bool {
 		return m.Node < 0 || m.Node == d.cfg.Node && !d.isHeld(ref.Partition, m.Replica)
 	})
 	if stays {
-		d.cfg.Logger.Warn("a replica is kept that the metadata do not name: its partition's Raft group still counts it as a member", "group", x.raftGroup, "replica", x.replica)
+		d.cfg.Logger.Warn("a replica is kept that the metadata do not name: its partition's Raft group still counts it as a member",
+			"group", x.raftGroup, "replica", x.replica)
 	}
 	return !stays
 }
@@ -281,7 +278,7 @@ func (d *departures) warnOnce(x leftover, reason error) {
 	}
 }
 
-// isHeld says whether the metadata give a replica to this node, or gave it before it was damaged.
+// isHeld says whether the metadata give a replica to this node, or gave it before it was corrupt.
 func (d *departures) isHeld(p *metadata.Partition, replica uint64) bool {
 	held, ok := p.Held(d.cfg.Node, d.cfg.Dir)
 	return ok && held.ID == replica || p != nil && p.Lost(replica)

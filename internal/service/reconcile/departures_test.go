@@ -134,7 +134,7 @@ func TestAQuestionFromALaterImageIsNotForgotten(t *testing.T) {
 	var d *departures
 	x, asked := leftover{raftGroup: 7, log: 70}, false
 	ask := func() {
-		if !asked && d.mu.TryLock() { // otherwise mayGo would wait for step
+		if !asked && d.mu.TryLock() { // otherwise mayDelete would wait for step
 			d.mu.Unlock()
 			d.mayGo(x)
 			asked = true

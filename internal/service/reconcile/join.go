@@ -15,7 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
-// Place is a node's place in the metadata's Raft group.
+// Membership describes a node's membership in the metadata's Raft group.
 type Place struct {
 	Replica uint64
 	Members []multiraft.Member
@@ -25,12 +25,12 @@ type Place struct {
 	Checkpoint wal.Checkpoint
 }
 
-// FindPlace returns a node's place, and creates the metadata's log if the node has none:
-//   - A founder derives its place and the first metadata from the set of founders. All founders
-//     derive the same.
-//   - A node that has joined before finds its place in its own copy of the metadata, so that it can
-//     restart while other nodes are down.
-//   - Any other node begins without metadata, and asks the cluster for a place with register.
+// FindMembership returns a node's membership, and creates the metadata's log if the node has none:
+//   - A founder (one of the cluster's initial nodes) derives its membership and the initial metadata from the set of
+//     founders. All founders derive the same.
+//   - A node that has joined before finds its membership in its own copy of the metadata, so that it can restart while
+//     other nodes are down.
+//   - Any other node begins without metadata, and joins the cluster by calling register.
 func FindPlace(ctx context.Context, id bootstrap.Identity, log *wal.Log, register func(context.Context) (controller.Registered, error)) (Place, error) {
 	if id.Founding() {
 		g, err := bootstrap.Derive(id.Founders, id.Node)
@@ -70,7 +70,7 @@ func openMetadataLog(log *wal.Log, p Place, initial wal.Checkpoint) (_ Place, er
 	return p, nil
 }
 
-// placeOnDisk finds the node's place in the metadata that is on its own disk.
+// membershipOnDisk finds the node's membership in the metadata that is on its own disk.
 func placeOnDisk(id bootstrap.Identity, log *wal.Group) (Place, bool) {
 	if log == nil || log.Damage() != nil {
 		return Place{}, false
@@ -91,9 +91,9 @@ const (
 	// registerTimeout bounds one attempt to register, and registerInterval is the time between two.
 	registerTimeout  = 10 * time.Second
 	registerInterval = 200 * time.Millisecond
-	// claimInterval takes its place while the node's old data directory can't be retired.
+	// claimInterval replaces registerInterval while the node's old data directory can't be retired.
 	claimInterval = time.Second
-	// registerPatience is the time after which the log names the remedies.
+	// registerPatience is the time after which the log suggests what to do.
 	registerPatience = 25 * time.Second
 )
 
@@ -110,7 +110,7 @@ func Register(ctx context.Context, clk clock.Clock, logger *slog.Logger, attempt
 		pause := claimInterval // attempt says why the node waits
 		if !errors.Is(err, controller.ErrNodeInUse) {
 			pause = registerInterval
-			logger.Info("registering with the cluster has failed; it is tried again", "error", err)
+			logger.Info("registration with the cluster failed; retrying", "error", err)
 			if clk.Now().After(warnAt) {
 				warnAt = clk.Now().Add(10 * registerPatience)
 				logger.Warn("this node serves no clients until it reaches a majority of its cluster: start the other nodes, and check the network. " +
@@ -123,7 +123,7 @@ func Register(ctx context.Context, clk clock.Clock, logger *slog.Logger, attempt
 	}
 }
 
-// followInterval is how long a node's image may stand still until the node asks for a later one.
+// followInterval is how long a node's image may stay unchanged before the node asks for a later one.
 const followInterval = 5 * time.Second
 
 // connectToCallers connects to callers that img lacks and that have later metadata, and reports
@@ -172,10 +172,10 @@ func (r *Reconciler) correctRegistration(ctx context.Context) {
 	cfg.Logger.Warn("the cluster had other addresses for this node, which has registered again")
 }
 
-// followMetadata reads the present metadata whenever the node's image has stood still, until ctx
-// ends. The answers name the cluster's nodes (Learned). A node that was cut off needs them: it
-// drops the messages of a leader that has joined meanwhile, and it gets no messages at all if it
-// was removed. A node that is still registering asks only if another node has a later image.
+// followMetadata reads the present metadata whenever the node's image has not advanced, until ctx ends. The answers
+// name the cluster's nodes (Learned). A node that was network-partitioned needs them: it drops the messages of a leader
+// that has joined meanwhile, and it gets no messages at all if it was removed. A node that is still registering asks
+// only if another node has a later image.
 func (r *Reconciler) followMetadata(ctx context.Context) {
 	cfg := &r.cfg
 	for {

@@ -134,8 +134,8 @@ func partitionOf(img *metadata.Image, log uint64, dir string) (raftGroup uint64)
 	return topic.Partitions[i].Group
 }
 
-// isFoundersLog says whether a log is that of a founding replica which the node still holds: its id
-// is that of the Raft group.
+// isFoundersLog says whether a log is that of a partition's initial replica which the node still holds: its id is that
+// of the Raft group.
 func isFoundersLog(img *metadata.Image, log uint64, node int32, dir uuid.UUID) bool {
 	ref, ok := img.Groups.Get(log)
 	if !ok {

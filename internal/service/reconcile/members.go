@@ -23,18 +23,16 @@ const (
 	// stepInterval is the time between two steps of the Raft groups that are changing. A new
 	// replica may lag by as much when it is made a voter.
 	stepInterval = 100 * time.Millisecond
-	// transferInterval is the time between two attempts to hand a leadership over.
+	// transferInterval is the time between two attempts at a leadership transfer.
 	transferInterval = 2 * time.Second
 	// endTimeout bounds one report to the controller that a change has ended. The report is
 	// repeated after a failure.
 	endTimeout = 10 * time.Second
 
-	// idlePlace is how long a Raft group keeps its place in the catchUpBudget while none of its new
-	// replicas answers.
+	// idleSlotTimeout is how long a Raft group keeps its slot in the catchUpBudget while none of its new replicas answers.
 	idlePlace = 10 * time.Second
 
-	// MaxCatchUps is how many Raft groups led by this node bring new replicas up at a time, as fast
-	// as they can.
+	// MaxCatchUps is how many Raft groups led by this node may catch up new replicas at a time without a throttle.
 	MaxCatchUps = 8
 	// maxThrottledCatchUps is how many more may do so within a throttle. They share the throttle's
 	// bandwidth, and may take days, so the other groups do not wait for them.
@@ -97,7 +95,7 @@ func (l watchedLeader) Confirm(done func(error)) {
 // change. A step does not wait for the Raft group's configuration: it uses the one for which an
 // earlier step has asked, and asks for another.
 type memberState struct {
-	transferred time.Time      // when the leadership was last handed over
+	transferred time.Time      // when a leadership transfer was last attempted
 	offers      map[uint64]int // see memberGoal.Offers
 	logged      string         // the reason last logged
 	current     uint64         // the term in which the image has everything that was decided before the term began
@@ -159,16 +157,16 @@ func (m *memberChanger) step(ctx context.Context) (more bool) {
 	return more
 }
 
-// readImage asks the controller for the present metadata if this node has come to lead Raft groups
-// whose members are to change. Their members are not changed before the answer, for this reason:
-//  1. A move is turned back. The leader finds that there is nothing to do, and its report is on its
-//     way to the controller.
-//  2. Another replica becomes leader. Its node does not reach the controller, and still has the
-//     image with the move. It must not carry out the move: after the report the controller drops
-//     the new replicas, which would then be the only voters.
+// readImage asks the controller for the present metadata if this node has come to lead Raft groups whose members are to
+// change. Their members are not changed before the answer, for this reason:
+//  1. A reassignment is cancelled. The leader finds that there is nothing to do, and its report is on its way to the
+//     controller.
+//  2. Another replica becomes leader. Its node does not reach the controller, and still has the image with the
+//     reassignment. It must not carry out the reassignment: after the report the controller drops the new replicas,
+//     which would then be the only voters.
 //
-// A report is only sent after a quorum has confirmed the leader of that term. So every report sent
-// in an earlier term was decided before the present leader asks, and is in the image that it gets.
+// A report is only sent after a quorum has confirmed the leader of that term. So every report sent in an earlier term
+// was decided before the present leader asks, and is in the image that it gets.
 func (m *memberChanger) readImage(ctx context.Context) {
 	if m.reading != nil {
 		return
@@ -194,7 +192,7 @@ func (m *memberChanger) readImage(ctx context.Context) {
 	})
 }
 
-// endRead takes the answer to readImage. The caller loads the image after that.
+// endRead takes the response to readImage. The caller loads the image after that.
 func (m *memberChanger) endRead() {
 	if m.reading == nil {
 		return
@@ -212,9 +210,9 @@ func (m *memberChanger) endRead() {
 	m.reading = nil
 }
 
-// canReach says whether this node is connected to all nodes that get a replica of a partition. A
-// change that waits for one of them does not begin, so it takes no place of the budget, and not all
-// such changes begin at once when the node returns.
+// canReach says whether this node is connected to all nodes that get a replica of a partition. A change that waits for
+// one of them does not begin, so it takes no slot of the budget, and not all such changes begin at once when the node
+// returns.
 func (m *memberChanger) canReach(ref metadata.PartitionRef) bool {
 	return !slices.ContainsFunc(ref.Partition.Change.Adding, func(r metadata.Replica) bool {
 		wanted := slices.Contains(ref.Partition.Change.Target, r.ID)
@@ -222,7 +220,7 @@ func (m *memberChanger) canReach(ref metadata.PartitionRef) bool {
 	})
 }
 
-// catchUpBudget bounds how many Raft groups bring new replicas up at a time.
+// catchUpBudget bounds how many Raft groups catch up new replicas at a time.
 type catchUpBudget struct{ active, most int }
 
 // take counts one more Raft group, and returns true. If there are too many it returns false.
@@ -367,7 +365,7 @@ func (m *memberChanger) logStep(id uint64, s *memberState, step memberStep) {
 	if ref, ok := m.img.Groups.Get(id); ok {
 		topic, index = ref.Topic.Name, ref.Partition.Index
 	}
-	m.cfg.Logger.Info("changing a group's members", "topic", topic, "partition", index, "group", id, "step", step.Why)
+	m.cfg.Logger.Info("changing Raft group membership", "topic", topic, "partition", index, "group", id, "step", step.Why)
 }
 
 // nextConfiguration returns the configuration that arrived last, and asks for another. ok is false
@@ -415,11 +413,11 @@ func (s *memberState) propose(r RaftReplica, step memberStep) {
 	})
 }
 
-// catchingUp reports whether new replicas of the Raft group are being filled. Replicas that are up
-// to date, or have not answered for a while, do not count: they take no bandwidth. A replica on a
-// full or hanging disk answers, and reports that it is unfit. It counts as silent. So do the
-// replicas of a damaged leader, which may wait for ever for records that it can't read, a new
-// replica whose addition the Raft group can't commit, and one whose copy fails and starts over.
+// catchingUp reports whether new replicas of the Raft group are being filled. Replicas that are up to date, or have not
+// answered for a while, do not count: they take no bandwidth. A replica on a full or hanging disk answers, and reports
+// that it is ineligible to lead. It counts as unresponsive. So do the replicas of a corrupt leader, which may wait for
+// ever for records that it can't read, a new replica whose addition the Raft group can't commit, and one whose copy
+// fails and starts over.
 func (s *memberState) catchingUp(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -474,7 +472,7 @@ func (m *memberChanger) reportEnds(ctx context.Context, ended []endedChange) {
 			p := e.ref.Partition
 			logger := m.cfg.Logger.With("topic", e.ref.Topic.Name, "partition", p.Index)
 			if err != nil { // the other changes may be reported all the same
-				logger.Warn("replicas were changed, and the controller could not be told; it is tried again", "error", err)
+				logger.Warn("failed to report a completed reassignment to the controller; retrying", "error", err)
 				continue
 			}
 			logger.Info("replicas changed", "group", p.Group, "nodes", p.Nodes())

@@ -17,9 +17,9 @@ type opening struct {
 	err     error
 }
 
-// hasRoom reports whether the node has memory for another replica. Replicas of internal topics do
-// not count: they open beyond the limit, and would take the place of one that is closed for a
-// moment, because it is replaced or lacks disk space.
+// hasCapacity reports whether the node has memory for another replica. Replicas of internal topics do not count: they open
+// beyond the limit, and would take the slot of one that is closed for a moment, because it is replaced or lacks disk
+// space.
 func (l *localReplicas) hasRoom() bool { return len(l.places) < l.cfg.MostReplicas }
 
 // openSoon has a replica opened together with others, at the latest by the next openDue. After a
@@ -74,8 +74,8 @@ func (l *localReplicas) openDue() {
 	}
 }
 
-// opened remembers why a replica was not opened. One that has run keeps its place for the next
-// attempt, because its partition may have no leader without it.
+// opened remembers why a replica was not opened. One that has run keeps its slot for the next attempt, because its
+// partition may have no leader without it.
 func (l *localReplicas) opened(o opening) {
 	if o.err != nil && !o.hasRun {
 		delete(l.places, o.part.Group)
@@ -83,9 +83,9 @@ func (l *localReplicas) opened(o opening) {
 	logger := l.cfg.Logger.With("topic", o.topic.Name, "partition", o.part.Index, "group", o.part.Group)
 	before := l.recordOpen(o.replica.ID, o.err)
 	switch {
-	case errors.Is(before, errMemory) && o.err == nil: // tellClosed counts them
+	case errors.Is(before, errMemory) && o.err == nil: // logClosed counts them
 	case o.err != nil && (before == nil || errors.Is(before, errMemory)):
-		logger.Error("a partition does not open; its other replicas go on without this one", "error", o.err)
+		logger.Error("failed to open a partition; its other replicas continue without this one", "error", o.err)
 	case o.err == nil && before != nil:
 		logger.Info("a partition was opened that could not be opened before", "reason", before)
 	}

@@ -8,32 +8,29 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
-// The members of a Raft group are changed one step at a time. Each step is one entry of the Raft
-// group's log. The state of a change depends only on the group's configuration and on the goal. So
-// a new leader continues where the last one stopped, and a changed goal needs no code of its own.
-// The states are the same for a reassigned partition, a replaced replica, a change that is turned
-// back, and a vote on the metadata that moves to another node. docs/internals/raft.md has a diagram
-// of them.
+// The members of a Raft group are changed one step at a time. Each step is one entry of the Raft group's log. The state
+// of a change depends only on the group's configuration and on the goal. So a new leader continues where the last one
+// stopped, and a changed goal needs no code of its own. The states are the same for a reassigned partition, a replaced
+// replica, a change that is cancelled, and a vote on the metadata that moves to another node. docs/internals/raft.md
+// has a diagram of them.
 
 // changeState is how far a change of members has come.
 type changeState uint8
 
 const (
-	// stateAsked: the voters are not those asked for, and none of the new ones is a member yet.
+	// stateRequested means that the voters differ from the goal, and that none of the new ones is a member yet.
 	stateAsked changeState = iota
-	// stateFilling: some of the new replicas are learners. They cost the Raft group nothing while
-	// they catch up, and nothing has been given up: if one never catches up, the old replicas stay
-	// as they were.
+	// stateCatchingUp means that some of the new replicas are learners. They cost the Raft group nothing while they
+	// catch up, and no replica has been removed: if one never catches up, the old replicas stay as they were.
 	stateFilling
-	// stateJoint: a decision needs a majority of the old voters and one of the new (Raft, section
+	// stateJoint is joint consensus: a decision needs a majority of the old voters and one of the new (Raft, section
 	// 6).
 	stateJoint
-	// stateSettling: the voters are those asked for. Learners that are not asked for leave, and
-	// missing ones join. A voter of the metadata that has given its vote away is one of these: its
-	// node still has to follow the metadata.
+	// stateSettling means that the voters match the goal. Surplus learners are removed, and missing ones added. A
+	// former voter of the metadata is added as a learner, because its node still has to follow the metadata.
 	stateSettling
-	// stateAgreed: the members are those asked for. For a partition the controller is told so, and
-	// ends the change.
+	// stateAgreed means that all members match the goal. For a partition this is reported to the controller, which ends
+	// the change.
 	stateAgreed
 )
 
@@ -59,7 +56,7 @@ func sameIDs(a, b []uint64) bool {
 
 // memberGoal is the configuration that a Raft group is to have.
 type memberGoal struct {
-	// Voters are to vote, and no other replica. Without any, nothing is to be changed.
+	// Voters is the exact set of voters. If it is empty, nothing is changed.
 	Voters []uint64
 	// Learners are to be members without a vote.
 	Learners []uint64
@@ -72,9 +69,8 @@ type memberGoal struct {
 	// other future voters are more than a majority. One absent node would otherwise keep all other
 	// votes from moving. A partition must wait, because its old replicas are deleted afterwards.
 	SkipsAbsent bool
-	// Offers says how often this leader has offered each replica the leadership. A replica can fail
-	// to take it without any other sign: Raft does not campaign before it has applied the
-	// configuration.
+	// Offers says how often this leader has tried to transfer the leadership to each replica. A replica can fail to
+	// take it without any other sign: Raft does not campaign before it has applied the configuration.
 	Offers map[uint64]int
 }
 
@@ -83,7 +79,7 @@ type stepKind uint8
 const (
 	stepWait     stepKind = iota // a replica has to catch up, or to become reachable
 	stepPropose                  // Change is to be proposed
-	stepTransfer                 // the leadership is to be handed to Replica
+	stepTransfer                 // the leadership is to be transferred to Replica
 	stepDone                     // the Raft group has the members that it is to have
 )
 
@@ -129,16 +125,16 @@ func leaveJoint(c multiraft.Configuration, goal memberGoal, caughtUp uint64) mem
 	if !stays && !found {
 		return memberStep{Kind: stepWait, Why: "nobody who stays can lead"}
 	}
-	// Damage may have been unknown when the configuration was entered. Raft marks all followers as
-	// inactive once every election timeout, so one that leaves is present too if it has everything.
-	// One that stays must be active, because an absent replica reports no damage.
+	// Corruption may have been unknown when the configuration was entered. Raft marks all followers as inactive once
+	// every election timeout, so one that leaves is present too if it has everything. One that stays must be active,
+	// because an absent replica reports no corruption.
 	present := func(p multiraft.Progress) bool {
 		return p.Active || p.Match >= caughtUp && !slices.Contains(c.Voters, p.Replica)
 	}
 	if dropsLastSound(c, c.Voters, present) {
 		return awaitRepair
 	}
-	// An unfit replica takes the leadership only from a leader that Raft is about to remove.
+	// An ineligible replica takes the leadership only from a leader that Raft is about to remove.
 	willing := found && !to.Unfit && goal.Offers[to.Replica] == 0
 	if !stays || willing && slices.Contains(goal.Voters, to.Replica) && !slices.Contains(goal.Voters, c.Self) {
 		return memberStep{Kind: stepTransfer, Replica: to.Replica, Why: "this leader is to go"}
@@ -146,9 +142,9 @@ func leaveJoint(c multiraft.Configuration, goal memberGoal, caughtUp uint64) mem
 	return memberStep{Kind: stepPropose, Why: "leaving the joint configuration"}
 }
 
-// successor chooses among the other incoming voters that keep up. Undamaged ones come first, then
-// those with the fewest offers, then fit ones, then those of goal, then the most advanced. A
-// transfer to one that lags would stop the writes, and fail.
+// successor chooses among the other incoming voters that keep up. Intact ones come first, then those with the fewest
+// attempted transfers, then eligible ones, then those of goal, then the most advanced. A transfer to one that lags
+// would stop the writes, and fail.
 func successor(c multiraft.Configuration, goal memberGoal) (best multiraft.Progress, found bool) {
 	for _, p := range c.Progress {
 		if p.Replica == c.Self || !p.Active || p.Lags || !slices.Contains(c.Voters, p.Replica) {
@@ -249,8 +245,8 @@ var (
 	awaitAnswers = memberStep{Kind: stepWait, Why: "waiting until slow replicas answer again"}
 )
 
-// dropsLastSound says whether a present voter without damage would leave, while the future voters
-// have no such replica that keeps up. A repair fetches records from members only.
+// dropsLastIntact says whether a present voter without corruption would leave, while the future voters have no such
+// replica that keeps up. A repair fetches records from members only.
 func dropsLastSound(c multiraft.Configuration, voters []uint64, present func(multiraft.Progress) bool) bool {
 	sound := func(p multiraft.Progress) bool { return present(p) && !p.Damaged }
 	leaves := func(p multiraft.Progress) bool { return sound(p) && !p.Learner && !slices.Contains(voters, p.Replica) }

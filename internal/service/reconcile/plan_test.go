@@ -201,7 +201,8 @@ func TestLearnersOfTheGoalAreMembers(t *testing.T) {
 		t.Fatalf("%+v %v", s, g.cfg)
 	}
 	// A voter that gives its vote to another node goes on following.
-	if s := g.run(memberGoal{Voters: []uint64{1, 2, 8}, Learners: []uint64{3, 9}}, 20); s.Kind != stepDone || !slices.Equal(g.configuration().Learners, []uint64{3, 9}) {
+	if s := g.run(memberGoal{Voters: []uint64{1, 2, 8}, Learners: []uint64{3, 9}}, 20); s.Kind != stepDone ||
+		!slices.Equal(g.configuration().Learners, []uint64{3, 9}) {
 		t.Fatalf("%+v %v", s, g.cfg)
 	}
 }

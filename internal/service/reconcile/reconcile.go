@@ -1,17 +1,14 @@
-// Package reconcile makes a node follow the cluster's metadata image (package metadata). When a
-// node starts, FindPlace finds its place in the cluster. Then a Reconciler runs five loops:
+// Package reconcile reconciles a node's replicas with the cluster's metadata image (package metadata). When a node
+// starts, FindMembership finds its membership in the metadata's Raft group. Then a Reconciler runs five loops:
 //   - localReplicas opens and deletes the node's replicas (replicas.go).
-//   - departures asks Raft groups whether replicas that the image does not name may be deleted
-//     (departures.go).
-//   - memberChanger changes the members of the Raft groups that the node leads (members.go,
-//     plan.go).
-//   - replacer asks the controller to replace damaged replicas of the node (damage.go).
-//   - followMetadata asks for the cluster's nodes if the node's image stands still, and
-//     corrects the node's registration (join.go).
+//   - departures asks Raft groups whether replicas that the image does not name may be deleted (departures.go).
+//   - memberChanger changes the members of the Raft groups that the node leads (members.go, plan.go).
+//   - replacer asks the controller to replace corrupt replicas of the node (damage.go).
+//   - followMetadata asks for the cluster's nodes if the node's image stops advancing, and corrects the node's
+//     registration (join.go).
 //
-// Only the image creates and deletes replicas, never a message from another node (rule 4 of
-// docs/internals/raft.md). The loops keep no state over a restart: each compares the image with the
-// node's state, and acts on the difference.
+// Only the image creates and deletes replicas, never a message from another node (rule 4 of docs/internals/raft.md).
+// The loops keep no state over a restart: each compares the image with the node's state, and acts on the difference.
 package reconcile
 
 import (
@@ -137,7 +134,7 @@ type Config struct {
 	Leader func(raftGroup uint64) int32
 	// ImageIndex returns the metadata index that a node is known to have reached.
 	ImageIndex func(node int32) uint64
-	// Quarantine fences the replica with a damaged log (multiraft.Service.Quarantine).
+	// Quarantine fences the replica with a corrupt log (multiraft.Service.Quarantine).
 	Quarantine func(log uint64, d wal.Damage) bool
 	// DropTopics removes the offsets that consumer groups have committed for deleted topics. The
 	// map has their names by id.

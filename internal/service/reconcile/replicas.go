@@ -21,7 +21,7 @@ import (
 // localReplicas opens and deletes this node's replicas as the metadata image asks for.
 type localReplicas struct {
 	cfg *Config
-	// replace has a damaged replica replaced.
+	// replace has a corrupt replica replaced.
 	replace func(raftGroup, replica uint64)
 	wake    chan struct{}
 	// registered says that the image is not from before the node was started.
@@ -51,9 +51,9 @@ type brokerConfigs struct {
 	cluster, node map[string]string
 }
 
-// learnedNodes are nodes of the cluster as of a metadata index. They may have joined while this
-// node was away. One of them may lead the metadata, or need this node's vote for that. Only the
-// leader sends the image that names them, so this node must know them before.
+// learnedNodes are nodes of the cluster as of a metadata index. They may have joined while this node was away. One of
+// them may lead the metadata, or need this node's vote for that. Only the leader sends the image that names them, so
+// this node must be connected to them before it can receive that image.
 type learnedNodes struct {
 	index uint64
 	nodes []*metadata.Node
@@ -77,8 +77,8 @@ func (l *localReplicas) withLearned(img *metadata.Image) *metadata.Image {
 // errMemory is why a replica was not opened: the node has as many as it has memory for.
 var errMemory = errors.New("no memory for more partitions")
 
-// errReplaced is why a replica is fenced that the metadata call lost.
-var errReplaced = fmt.Errorf("%w: it was found damaged earlier, and is being replaced", multiraft.ErrFenced)
+// errReplaced is the reason for fencing a replica that the metadata mark as lost.
+var errReplaced = fmt.Errorf("%w: it was found corrupt earlier, and is being replaced", multiraft.ErrFenced)
 
 // openFailure is why a replica could not be opened.
 type openFailure struct {
@@ -188,7 +188,7 @@ func (l *localReplicas) updatePeers(img *metadata.Image) {
 	}
 	for _, id := range cfg.Peers.Peers() {
 		if img.Nodes[id] == nil {
-			cfg.Logger.Info("a node is no longer one of the cluster", "node", id)
+			cfg.Logger.Info("a node is no longer a member of the cluster", "node", id)
 			peers.RemovePeer(id)
 		}
 	}
@@ -280,7 +280,7 @@ func (l *localReplicas) openTopics(ctx context.Context, img *metadata.Image) boo
 // created again is another one.
 func isSame(old, now *metadata.Topic) bool { return old != nil && now != nil && old.ID == now.ID }
 
-// tellClosed logs how many replicas are closed for lack of memory, when that has changed. There may
+// logClosed logs how many replicas are closed for lack of memory, when that has changed. There may
 // be thousands.
 func (l *localReplicas) tellClosed() {
 	l.mu.Lock()
@@ -303,9 +303,8 @@ func (l *localReplicas) tellClosed() {
 	l.closed = closed
 }
 
-// deleteDeparted deletes the replicas whose Raft groups have said by now that they are no members.
-// If there is room then for replicas that are closed for lack of memory, the next reconciliation,
-// which opens them, follows at once.
+// deleteDeparted deletes the replicas whose Raft groups have said by now that they are not members. If that frees
+// capacity for replicas that are closed for lack of memory, the next reconciliation, which opens them, follows at once.
 func (l *localReplicas) deleteDeparted(ctx context.Context, img *metadata.Image) {
 	for _, id := range slices.Sorted(maps.Keys(l.departing)) {
 		delete(l.departing, id)
@@ -337,9 +336,9 @@ func (l *localReplicas) reconcilePartition(
 	want, wanted := p.Held(cfg.Node, cfg.Dir)
 	have, open := cfg.OpenReplica(p.Group)
 	if open && have != want.ID && (wanted && cfg.Logs.Group(p.LogOf(want)) != nil || discarded(cfg, p)) {
-		// The node has started with an old image, which named an earlier replica. Its deletion
-		// needs a leader, and the election may need the wanted replica, which has run before. So
-		// the earlier one is only closed, and left to deleteLogs. So is a discarded one.
+		// The node has started with an old image, which named an earlier replica. Its deletion needs a leader, and the
+		// election may need the wanted replica, which has run before. So the earlier one is only closed, and left to
+		// deleteLogs. The same goes for one that a recovery has discarded.
 		if err := cfg.Partitions.Stop(p.Group, func() { wake(l.wake) }); err != nil {
 			logger.Error("closing an earlier replica", "error", err)
 			return
@@ -357,7 +356,7 @@ func (l *localReplicas) reconcilePartition(
 			l.departing[p.Group] = true
 			return
 		}
-		logger.Info("deleting a replica that the metadata does not give to this node any more", "group", p.Group, "replica", have)
+		logger.Info("deleting a replica that is no longer assigned to this node", "group", p.Group, "replica", have)
 		if err := l.delete(ctx, img, p.Group); err != nil {
 			if ctx.Err() == nil {
 				logger.Error("deleting a replica", "error", err)
@@ -429,8 +428,8 @@ func (l *localReplicas) recordOpen(replica uint64, err error) (before error) {
 	return before
 }
 
-// retryAfterStorageErrors has replicas opened again that could not be opened for lack of disk
-// space. Damaged replicas stay closed, because space does not repair them.
+// retryAfterStorageErrors has replicas opened again that could not be opened for lack of disk space. Corrupt replicas
+// stay closed, because space does not repair them.
 func (l *localReplicas) retryAfterStorageErrors() {
 	if l.retryAfter(partition.ErrStorage) {
 		wake(l.wake)
@@ -463,9 +462,8 @@ func (l *localReplicas) retries() map[uint64]*openFailure {
 	return marked
 }
 
-// forgetFailure forgets why this node's replica of a partition could not be opened, if the
-// partition is not here any more, and frees its place. now is the partition as it is at present,
-// nil if it was deleted.
+// forgetFailure forgets why this node's replica of a partition could not be opened, if the partition is not here any
+// more, and frees its slot. now is the partition as it is at present, nil if it was deleted.
 func (l *localReplicas) forgetFailure(old, now *metadata.Partition) {
 	was, _ := old.Held(l.cfg.Node, l.cfg.Dir)
 	if is, held := now.Held(l.cfg.Node, l.cfg.Dir); !held || is.ID != was.ID {

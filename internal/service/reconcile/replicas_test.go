@@ -72,7 +72,8 @@ func (c *crowded) add(name string, partitions int) {
 	topic := &metadata.Topic{Name: name, ID: uuid.New(), Internal: strings.HasPrefix(name, "__")}
 	for i := range partitions {
 		c.group++
-		topic.Partitions = append(topic.Partitions, &metadata.Partition{Index: int32(i), Group: c.group, Replicas: []metadata.Replica{{ID: c.group, Node: 1, Dir: c.dir}}})
+		topic.Partitions = append(topic.Partitions, &metadata.Partition{Index: int32(i), Group: c.group,
+			Replicas: []metadata.Replica{{ID: c.group, Node: 1, Dir: c.dir}}})
 	}
 	metadatatest.Put(c.img, topic)
 }

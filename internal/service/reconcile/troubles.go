@@ -8,8 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
 
-// WhyClosed returns why this node could not open its replica of a partition, and no cause if it
-// could, or has none.
+// WhyClosed returns why this node could not open its replica of a partition. The cause is empty if it was opened, or if
+// the node has no replica.
 func (r *Reconciler) WhyClosed(p *metadata.Partition) (cause adminapi.Cause, detail string) {
 	replica, held := p.Held(r.cfg.Node, r.cfg.Dir)
 	r.replicas.mu.Lock()

@@ -35,7 +35,8 @@ type withoutAnswer struct {
 
 var errConnected = errors.New("it is still connected")
 
-// ConfirmWithout is controller.Config.ConfirmWithout.
+// ConfirmWithout implements controller.Config.ConfirmWithout. It returns the Raft groups that can't confirm that they
+// have a quorum without the replicas of node n.
 func (r *Reconciler) ConfirmWithout(ctx context.Context, n *metadata.Node, replicas map[uint64]uint64) (needed []uint64, err error) {
 	cfg := &r.cfg
 	ctx, cancel := clock.WithTimeout(ctx, cfg.Clock, withoutTimeout+time.Second)
@@ -58,7 +59,7 @@ func (r *Reconciler) ConfirmWithout(ctx context.Context, n *metadata.Node, repli
 		}
 	}
 	if len(needed) > 0 {
-		return needed, nil // A node may wait for days, and each question costs every group an entry.
+		return needed, nil // A node may wait for days, and each query costs every group an entry.
 	}
 	answers := make([]withoutAnswer, len(led))
 	tasks := clock.Group{Clock: cfg.Clock}
@@ -93,17 +94,17 @@ func (c *Config) askWithout(ctx context.Context, node int32, q withoutQuestion) 
 	return a
 }
 
-// HandleWithout answers a call of rpc.MethodWithout. It takes a withoutQuestion, and returns a
+// HandleWithout answers a call of rpc.MethodWithout. It takes a quorumQuery, and returns a
 // withoutAnswer.
 func (r *Reconciler) HandleWithout(ctx context.Context, body []byte) ([]byte, error) {
 	var q withoutQuestion
 	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, fmt.Errorf("a question about a data directory: %w", err)
+		return nil, fmt.Errorf("malformed quorum query: %w", err)
 	}
 	return json.Marshal(r.cfg.answerWithout(ctx, q))
 }
 
-// answerWithout has all Raft groups of a question commit an entry at the same time.
+// answerWithout has all Raft groups of a query commit an entry at the same time.
 func (c *Config) answerWithout(ctx context.Context, q withoutQuestion) withoutAnswer {
 	a := withoutAnswer{Dir: c.Dir, Connected: c.reaches(q.Node)}
 	if a.Connected {
@@ -150,9 +151,9 @@ func (c *Config) commitWithout(raftGroup, replica uint64, result chan<- uint64) 
 	})
 }
 
-// doesWithout reports whether the voters other than one that have everything committed are a
-// majority, in both halves of a joint configuration. The leader must be undamaged, or that replica
-// may have the only sound copy of some records.
+// hasQuorumWithout reports whether a majority of the voters has all committed entries without counting the given replica, in
+// both halves of a joint configuration. The leader must be free of corruption, or that replica may have the only intact
+// copy of some records.
 func doesWithout(c multiraft.Configuration, replica uint64) bool {
 	majority := func(voters []uint64) bool {
 		have := 0

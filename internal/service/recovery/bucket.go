@@ -28,7 +28,7 @@ func (l *savedList) continuedBy(got reply) bool {
 	case got.Tail.Start > last:
 		return true
 	case got.Reach.End == 0:
-		return false // It may be the empty replica that stands in for lost ones, whose term is high.
+		return false // It may be the empty replica that replaces lost ones, whose term is high.
 	case got.Position.LastTerm > l.Term:
 		// A later leader had all committed records, unless an operator has given the list up before.
 		return true
@@ -41,7 +41,8 @@ func (l *savedList) continuedBy(got reply) bool {
 	return got.Tail.Epochs.At(last) == l.List.Epochs.At(last)
 }
 
-// compareWith passes over the survivors that do not continue a list. If none is left, the list wins.
+// compareWith excludes the survivors that do not continue a list. If none is left, the partition is recovered from the
+// list.
 func (s *survey) compareWith(list *savedList) {
 	if list.List.End == 0 {
 		return

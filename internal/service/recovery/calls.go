@@ -44,7 +44,7 @@ type request struct {
 // reply is the outcome of a task for one Raft group on one node.
 type reply struct {
 	Error    string             `json:",omitempty"`
-	Closed   bool               `json:",omitempty"` // the replica is not open, but may be sound
+	Closed   bool               `json:",omitempty"` // the replica is not open, but may be intact
 	Replica  uint64             `json:",omitempty"`
 	Position multiraft.Position `json:",omitzero"`
 	Reach    partition.Reach    `json:",omitzero"`
@@ -60,14 +60,14 @@ type reply struct {
 	unanswered bool // the call has failed, and Error says why
 }
 
-// place is a Raft group on a node.
+// replicaLocation identifies a Raft group on a node.
 type place struct {
 	raftGroup uint64
 	node      int32
 }
 
-// callAll sends a request to the nodes of some places, to all at once. The result has a reply for
-// each place, even if its call has failed.
+// callAll sends a request to the nodes of some locations, to all at once. The result has a reply for each location,
+// even if its call has failed.
 func (s *Service) callAll(ctx context.Context, req request, places []place) map[place]reply {
 	ctx, cancel := clock.WithTimeout(ctx, s.cfg.Clock, callTimeout)
 	defer cancel()

@@ -25,8 +25,8 @@ func (r *round) choose(ctx context.Context) error {
 	return waits
 }
 
-// prepareImports keeps older nodes out of the cluster if a list has won. While the cluster has such
-// nodes, the partitions of these lists wait.
+// prepareImports keeps older nodes out of the cluster if any partition is to be recovered from the bucket. While the
+// cluster has such nodes, the partitions of these lists wait.
 func (r *round) prepareImports(ctx context.Context, surveys []survey) {
 	if !slices.ContainsFunc(surveys, func(s survey) bool { return s.list != nil }) {
 		return

@@ -15,9 +15,9 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// Elect plans the recovery of those of some partitions that have no leader. If so ordered it begins
-// the recoveries, and waits for their ends until ctx ends. They go on after that. named has the
-// partitions by topic. nil stands for all, but then no partition continues without a surviving log.
+// Elect plans an unclean leader election for each of the named partitions that has no leader. With order.Execute it
+// starts the recoveries, and waits until they finish or ctx ends; they continue in the background after that. named has
+// the partitions by topic. nil stands for all, but then partitions without a surviving log are skipped.
 func (s *Service) Elect(
 	ctx context.Context, named map[string][]int32, order adminapi.UncleanOrder,
 ) ([]adminapi.UncleanElection, error) {
@@ -84,7 +84,8 @@ func (r *round) planElections(
 		witnesses:     r.witnesses(ctx, surveys),
 	}
 	if !order.WithoutBucket {
-		// This only informs the operator. The recovery compares again once the replicas stand still.
+		// This only informs the operator. The recovery compares again once the replicas have stopped exchanging
+		// messages.
 		brief, cancel := clock.WithTimeout(ctx, r.cfg.Clock, planLookupTimeout)
 		defer cancel()
 		r.compareWithBucket(brief, surveys, func(s *survey) bool { return !s.leads })
@@ -123,7 +124,7 @@ func (r *round) leaderless(named map[string][]int32) ([]metadata.PartitionRef, e
 	}), nil
 }
 
-// witnesses maps each node that some node reaches to one that does. It asks only if a survey has not
+// witnesses maps each node that is reachable from anywhere to a node that reaches it. It asks only if a survey has not
 // reached a replica, because one broken connection must not make a survivor count as lost.
 func (r *round) witnesses(ctx context.Context, surveys []survey) map[int32]int32 {
 	if !slices.ContainsFunc(surveys, func(s survey) bool { return len(s.unreached) > 0 }) {
@@ -164,7 +165,7 @@ func planElection(s survey, rules electionRules) (*election, error) {
 	for _, node := range s.unreached {
 		if witness, ok := rules.witnesses[node]; ok {
 			return nil, fmt.Errorf("node %d has a replica of %s, and node %d reaches it, but node %d did not: "+
-				"mend that link and try again, or stop node %[1]d", node, nameOf(s.ref), witness, rules.self)
+				"fix that network connection and try again, or stop node %[1]d", node, nameOf(s.ref), witness, rules.self)
 		}
 	}
 	empty := s.best.Replica == 0
@@ -188,7 +189,7 @@ func planElection(s survey, rules electionRules) (*election, error) {
 		return e, nil
 	}
 	if s.closedErr != nil {
-		return nil, fmt.Errorf("%w, but may be sound: chronik cluster status says how to open it. "+
+		return nil, fmt.Errorf("%w, but may be intact: chronik cluster status says how to open it. "+
 			"To give it up, stop that node", s.closedErr)
 	}
 	givesBucketUp := rules.withoutBucket && p.Recovery.Stage == metadata.Choosing && !p.Recovery.WithoutBucket

@@ -34,7 +34,7 @@ func TestAnElectionGivesUpOnlyReplicasThatAreGone(t *testing.T) {
 		{"a leader was elected", surveyed(log, leads(1), slow(3)), all, "nothing", ""},
 		{"one is slow", surveyed(log, down(2), slow(3)), all, "nothing", "try again, or upgrade or stop that node"},
 		{"another node reaches one", surveyed(log, down(2), down(3)), witnessed, "nothing", "and node 1 reaches it"},
-		{"one is only closed", surveyed(log, down(2), closed(3)), all, "nothing", "but may be sound"},
+		{"one is only closed", surveyed(log, down(2), closed(3)), all, "nothing", "but may be intact"},
 		{"the closed one was given up", surveyed(log, closed(3), givenUp(13)), all,
 			"recovery 1 keeps [11 12], gives up nodes [3]", ""},
 		{"no log survives", surveyed(down(1), down(2), closed(3)), all, "skipped", ""},

@@ -19,7 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
-// Founding has what Found needs of a node that is starting.
+// BootstrapConfig has the parts of a starting node that Bootstrap needs.
 type Founding struct {
 	Identity bootstrap.Identity
 	WAL      *wal.Log
@@ -34,8 +34,8 @@ type Founding struct {
 	Stage func(waitingFor string)
 }
 
-// Found founds the incarnation that Plan.Schedule has written, unless there is none or it is founded
-// already. It waits for all other survivors until ctx ends. The metadata's replica must not run yet.
+// Bootstrap starts the cluster incarnation that Plan.Schedule has written, unless there is none or it has already been
+// bootstrapped. It waits for all other survivors until ctx ends. The metadata's replica must not run yet.
 func Found(ctx context.Context, f Founding) error {
 	id := f.Identity
 	if id.Recovery == nil {
@@ -91,7 +91,7 @@ func bestMetadata(copies []survivingMetadata) (img *metadata.Image, term, index 
 	return best.img, term + metadata.RecoveryGap, index + metadata.RecoveryGap
 }
 
-// survivorsIn returns the nodes that a recovery keeps, the founder first. Each of them must be a
+// survivorsIn returns the nodes that a recovery keeps, beginning with the one that runs it. Each of them must be a
 // member of the chosen metadata, with the same data directory.
 func survivorsIn(img *metadata.Image, id bootstrap.Identity) ([]int32, error) {
 	founder := bootstrap.Founder{Node: id.Node, Dir: id.Dir}

@@ -20,7 +20,7 @@ type survivingMetadata struct {
 	img *metadata.Image
 }
 
-var errNoMetadata = errors.New("the node's copy of the cluster's metadata is damaged or missing: " +
+var errNoMetadata = errors.New("the node's copy of the cluster's metadata is corrupt or missing: " +
 	"recover another survivor, or save the records with chronik log dump --committed")
 
 // readMetadata returns the metadata in the write-ahead log of a running node.

@@ -40,13 +40,13 @@ type Plan struct {
 	held uint64 // the incarnation of the directory's metadata
 }
 
-// Holding says what the survivors have of a partition.
+// Holding says which data of a partition the surviving nodes have.
 type Holding struct {
 	Topic     string
 	Partition int32
 	// Whole says that they are its majority, and so have all acknowledged records.
 	Whole bool
-	// Here says that the directory has a sound log, with the offsets from Start to below End.
+	// Here says that the directory has an intact log, with the offsets from Start to below End.
 	Here, Damaged bool
 	Start, End    int64
 	// Others are the other survivors with a replica.
@@ -201,8 +201,8 @@ func (p *Plan) Schedule() error {
 	return id.Save(p.fs, p.dir)
 }
 
-// Cancel takes back a recovery that the node has not executed yet. It also frees a node that follows
-// the recovery of another one, and has not received the new metadata.
+// Cancel cancels a recovery that the node has not executed yet. It also frees a node that follows the recovery of
+// another one, and has not received the new metadata.
 func (p *Plan) Cancel() error {
 	if p.id.Incarnation == p.held {
 		return fmt.Errorf("no recovery of %s waits for the node's start, and one that is done can't be undone", p.dir)

@@ -31,8 +31,8 @@ func (f *Founding) withBucket(ctx context.Context, img *metadata.Image) *metadat
 	defer cancel()
 	names := []string{objformat.Newest}
 	backups, _, failure := objformat.ListBackups(ctx, f.Store)
-	// Images are saved at intervals, so a backup may be younger. But unless it is one moment, its
-	// topics may be much older than its index.
+	// Images are saved at intervals, so a backup may be younger. But unless it is a point-in-time backup, its topics
+	// may be much older than its index.
 	if last, ok := objformat.LastDone(backups); ok && last.OneMoment {
 		names = append(names, last.Name)
 	}
@@ -68,7 +68,7 @@ func (s savedMetadata) follows(img *metadata.Image) bool {
 }
 
 // addTo returns an image with the saved topics, links, configs, users, ACLs and quotas. Its new partitions have
-// no replicas before controller.Refound.
+// no replicas before controller.Rebootstrap.
 func (s savedMetadata) addTo(img *metadata.Image) *metadata.Image {
 	b := metadata.NewBuilder(img)
 	b.SetIndex(s.img.Index)

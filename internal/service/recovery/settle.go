@@ -61,7 +61,7 @@ func lastSteps(refs []metadata.PartitionRef, replies []reply) (steps []controlle
 		if replies[i].Error != "" || !ref.Partition.Recovery.Unsettled() {
 			continue
 		}
-		// Verdicts depend on whether a coordinator is outdated, so its recovery ends last.
+		// Transaction outcomes depend on whether a coordinator is outdated, so its recovery ends last.
 		if someWait && ref.Topic.Name == txn.Topic {
 			continue
 		}
@@ -74,7 +74,8 @@ func lastSteps(refs []metadata.PartitionRef, replies []reply) (steps []controlle
 	return steps, ends
 }
 
-// endTransactions settles all coordinators, and executes their verdicts on some open transactions.
+// endTransactions has all transaction coordinators decide the outcomes of the open transactions, and writes the
+// markers.
 func (r *round) endTransactions(ctx context.Context, open []txn.Open) error {
 	judged, err := r.callLeaders(ctx, request{Task: taskJudge, Open: open}, r.where(ofTopic(txn.Topic)))
 	if err != nil {
@@ -82,7 +83,7 @@ func (r *round) endTransactions(ctx context.Context, open []txn.Open) error {
 	}
 	endings, torn := decideEndings(r.img, open, judged)
 	for _, o := range torn {
-		r.cfg.Logger.Warn("aborting an open transaction: no decision has its number, so it is possibly torn",
+		r.cfg.Logger.Warn("aborting an open transaction: no coordinator knows its outcome, so it is possibly torn",
 			"topic", o.Partition.Topic, "partition", o.Partition.Index, "producer", o.Producer, "start", o.First)
 	}
 	refs := r.where(func(ref metadata.PartitionRef) bool { return endings[ref.Partition.Group] != nil })
@@ -94,8 +95,8 @@ func (r *round) endTransactions(ctx context.Context, open []txn.Open) error {
 	return err
 }
 
-// decideEndings turns the coordinators' verdicts on open transactions into markers, by Raft group.
-// The strongest verdict counts. torn are the transactions that are aborted because nobody knows them.
+// decideEndings turns the coordinators' decisions on open transactions into markers, by Raft group. If they differ, the
+// one with the highest value wins. torn are the transactions that are aborted because no coordinator knows them.
 func decideEndings(
 	img *metadata.Image, open []txn.Open, judged []reply,
 ) (endings map[uint64][]partition.Ending, torn []txn.Open) {

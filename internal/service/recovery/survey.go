@@ -30,7 +30,7 @@ type survey struct {
 	lostErr error
 	// slowErr names one whose node can be reached, and has not answered.
 	slowErr error
-	// closedErr names one that is not open, and may be sound.
+	// closedErr names one that is not open, and may be intact.
 	closedErr error
 
 	// list is the newest list in the bucket, if no survivor continues it.

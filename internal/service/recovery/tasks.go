@@ -110,7 +110,7 @@ func (s *Service) openReplica(img *metadata.Image, raftGroup uint64) (localRepli
 	return localReplica{meta: ref.Partition, p: p, survivor: multiraft.Survivor{Replica: r}}, true
 }
 
-// mayBeSound reports whether a replica is closed for a reason that says nothing against its records.
+// mayBeIntact reports whether a replica is closed for a reason other than corruption.
 func (s *Service) mayBeSound(img *metadata.Image, raftGroup uint64) bool {
 	ref, exists := img.Groups.Get(raftGroup)
 	if !exists {
@@ -198,7 +198,7 @@ func openTransactions(p *partition.Partition) []txn.Open {
 	return open
 }
 
-// judge does taskJudge for a partition of the transaction coordinator.
+// decideTransactions does taskDecide for a partition of the transaction coordinator.
 func (s *Service) judge(ctx context.Context, index int32, open []txn.Open) ([]txn.Verdict, error) {
 	return await(ctx, s.cfg.Clock, func(done func([]txn.Verdict, error)) {
 		s.cfg.Transactions.Settle(index, open, done)

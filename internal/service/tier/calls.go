@@ -10,7 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
-// Step is a step of a backup. A round takes those from StepUpload on, in this order.
+// Step is a step of the backup protocol. A round runs the steps from StepUpload on, in this order.
 type Step int
 
 const (
@@ -19,11 +19,12 @@ const (
 	StepOwnEnd Step = iota
 	// StepUpload uploads the stable records.
 	StepUpload
-	// StepHold stops the proposals of the node's partitions, whose leaders each make a partition.Cut.
+	// StepHold pauses the proposals of the node's partitions. Each leader then records a partition.Cut, which is the
+	// state of its log at the backup's point in time.
 	StepHold
-	// StepRelease lets them go on. It fails if they have already done so.
+	// StepRelease resumes the proposals. It fails if the pause has already ended.
 	StepRelease
-	// StepConfirm returns the cuts that a quorum confirms, and the commits that were decided by then.
+	// StepConfirm returns the cuts that a quorum confirms, and the transaction commits that were decided by then.
 	StepConfirm
 	// StepPin uploads the rest of each cut, and pins it.
 	StepPin
@@ -34,7 +35,7 @@ const (
 // NeedsCut reports whether partitions keep their cuts during the step.
 func (s Step) NeedsCut() bool { return StepHold <= s && s <= StepPin }
 
-// Request asks a node for a step of a backup or, if StartOf is set, for the local start of a replica.
+// Request asks a node for a step of a backup or, if StartOf is set, for the local log start offset of a replica.
 type Request struct {
 	// Groups are the Raft groups whose lists the backup with the id Backup needs. The caller
 	// repeats the request until they have taken the Step. With another Attempt they take it again.
@@ -73,7 +74,7 @@ type PinStatus struct {
 	// Commits are the producers whose commits this partition's coordinator had decided at the Cut,
 	// and had not completed.
 	Commits []int64 `json:",omitempty"`
-	// Lost says why the partition can't be pinned as it was at the moment, or is empty.
+	// Lost says why the partition can't be pinned as it was at the backup's point in time, or is empty.
 	Lost string `json:",omitempty"`
 }
 

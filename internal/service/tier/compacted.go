@@ -88,7 +88,7 @@ func keepsObject(o objformat.Object, localSum, listEnd, fullBytes int64) bool {
 	return localSum == o.Sum && !(small && followsChange)
 }
 
-// checksummer computes the sums of local batches. It reuses its buffer.
+// checksummer computes the checksums of local batches. It reuses its buffer.
 type checksummer struct {
 	tier *partition.Tier
 	buf  []byte

@@ -27,7 +27,7 @@ const (
 	openBytes = 160
 )
 
-// within returns the cut, and takes its size from room. If that is too little, it returns a partial one.
+// within returns the cut, and subtracts its size from budget. If the cut does not fit, it returns a partial one.
 func (c Cut) within(room *int) Cut {
 	if size := len(c.Shares) + openBytes*len(c.Open); size <= *room {
 		*room -= size
@@ -48,7 +48,7 @@ func (r *Request) SetCuts(of func(group uint64) *Cut) {
 	}
 }
 
-// The reasons for which a cut is lost.
+// These errors say why a cut is no longer valid.
 var (
 	errNoCut     = errors.New("its leader has changed")
 	errTrimmed   = errors.New("its oldest records were deleted")
@@ -84,7 +84,7 @@ func checkCut(cut *partition.Cut, log logState, kept bool) error {
 	return nil
 }
 
-// beginUpload takes a StepUpload, and reports whether there is something to upload.
+// beginUpload executes a StepUpload, and reports whether there is something to upload.
 func (j *job) beginUpload(pin *pinRequest) (bool, error) {
 	if pin.end < 0 {
 		pin.end = j.t.Settled()
@@ -99,8 +99,8 @@ func (j *job) beginUpload(pin *pinRequest) (bool, error) {
 	return true, nil
 }
 
-// confirmCut takes a StepConfirm. If a quorum confirms the term now, no other replica has led at
-// the moment, so the cut has all that was acknowledged by then.
+// confirmCut executes a StepConfirm. If a quorum confirms the term now, no other replica has led at the backup's point
+// in time, so the cut has all that was acknowledged by then.
 func (j *job) confirmCut(ctx context.Context, pin *pinRequest) error {
 	if err := j.confirmLeadership(ctx); err != nil {
 		return err
@@ -124,8 +124,8 @@ func (j *job) confirmCut(ctx context.Context, pin *pinRequest) error {
 	return nil
 }
 
-// readCommits lets the job's commits follow a log of transactions' states up to an offset. Most of
-// that is done before the moment. It does nothing for other partitions.
+// readCommits replays a partition of the transaction log into the job's commits, up to an offset. Most of that is done
+// before the backup's point in time. It does nothing for other partitions.
 func (j *job) readCommits(end int64) error {
 	if j.p.Topic() != metadata.TransactionTopic {
 		return nil
@@ -226,14 +226,14 @@ func (j *job) pinCut(ctx context.Context, pin *pinRequest) error {
 	if err := j.writePin(ctx, pin, saved); err != nil {
 		return err
 	}
-	if j.p.Topic() != metadata.OffsetsTopic { // Later positions could be ahead of their results.
+	if j.p.Topic() != metadata.OffsetsTopic { // Later committed offsets could be ahead of their output.
 		j.tailEnd = cut.End
 	}
 	j.t.EndCut(cut.Hold)
 	return nil
 }
 
-// lose tells the controller that it needs another moment.
+// invalidateCut tells the controller that the cut is lost, so that it chooses another point in time.
 func (j *job) lose(pin *pinRequest, why error) { j.answer(pin, PinStatus{Lost: why.Error()}) }
 
 // isCut reports whether the partition keeps a cut. The job must not move the log start then,

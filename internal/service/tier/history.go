@@ -9,7 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
 
-// divergenceGap is by how many versions a list passes the newest list of a history that diverged.
+// divergenceGap is how far a list's version jumps beyond the newest list of a diverged history.
 const divergenceGap = 1 << 20
 
 // history is what a leader knows about its partition's lists before it commits its first one.
@@ -83,7 +83,7 @@ func (j *job) checkHistory(ctx context.Context) error {
 		return err
 	}
 	if d.diverged {
-		j.log.Warn("the bucket has a later state of this partition than its replicas: that is right after a recovery; "+
+		j.log.Warn("the bucket has a later state of this partition than its replicas: that is expected after a recovery; "+
 			"otherwise a copy of the cluster is running, and must stop",
 			"no_deletions_until", time.UnixMilli(j.t.List().Hold).UTC())
 	}
@@ -91,9 +91,10 @@ func (j *job) checkHistory(ctx context.Context) error {
 	return nil
 }
 
-// closeGap replaces next by the newest list in the bucket, if that has records which neither next nor
-// the replica's files have. A survivor lacks them if it got its files before the list that they follow.
-// It also lacks them if next was never committed before the recovery, and a later leader has swept its pages.
+// closeGap replaces next by the newest list in the bucket, if that has records which neither next nor the replica's
+// files have. This can happen after a recovery in two ways. The surviving replica may have received its segment files
+// before the list that covers the earlier records. Or next was never committed before the recovery, and a later leader
+// has garbage-collected its pages.
 func (j *job) closeGap(ctx context.Context, next *objformat.List) error {
 	localStart := j.t.LocalStart()
 	if localStart <= j.p.LogStart() {

@@ -11,30 +11,30 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
-// MaxHold is the longest time for which a backup lets writes wait.
+// MaxHold is the longest time for which a backup pauses writes.
 const MaxHold = 750 * time.Millisecond
 
 // cutTicks is after how many ticks without a request a node ends its cuts.
 const cutTicks = 2 * pinRequestTicks
 
-// Proposals are those of all partitions of a node. *multiraft.Service implements it.
+// Proposals pauses and resumes the Raft proposals of all partitions of a node. *multiraft.Service implements it.
 type Proposals interface {
 	Hold(hold int64, done func())
 	Release()
 }
 
-var errNotHeld = errors.New("it was not released in time")
+var errNotHeld = errors.New("the write pause timed out")
 
-// holder is a node's part in fixing the moment of a backup. It stops the node's proposals, and sees
-// to it that neither that nor the partitions' cuts last if the controller goes away.
+// holder is a node's part in fixing a backup's point in time. It pauses the node's proposals, and makes sure that the
+// pause and the partitions' cuts expire if the controller fails.
 type holder struct {
 	clock     clock.Clock
 	proposals Proposals
 	endCuts   func() // of all partitions
 
 	mu sync.Mutex
-	// holding identifies the hold that is in force, or is 0. The node draws it, so that a request
-	// that arrives twice can't pass later cuts off as the earlier ones.
+	// holding identifies the current hold, or is 0. The node chooses it at random, so that the cuts of a duplicated
+	// request can't be mistaken for the earlier ones.
 	holding int64
 	attempt int64     // the last Request.Attempt for which partitions may keep cuts, or 0
 	askedAt time.Time // of the last such request

@@ -17,7 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
-// job is the work for one partition in one term of its leader.
+// job does the object storage work for one partition during one term of its leader.
 type job struct {
 	s      *Service
 	p      *partition.Partition
@@ -27,8 +27,8 @@ type job struct {
 	log    *slog.Logger
 
 	queued atomic.Bool // a round is queued or runs
-	// companion says that the partition is uploaded although it is not tiered. It holds groups'
-	// offsets or schemas, which a restore of the tiered topics needs.
+	// companion says that the partition is uploaded although it is not tiered. It holds committed offsets or schemas,
+	// which a restore of the tiered topics needs.
 	companion      atomic.Bool
 	historyChecked atomic.Bool  // see checkHistory
 	suspect        atomic.Bool  // listed objects may be missing; see reuploadMissing
@@ -57,7 +57,7 @@ type job struct {
 	loss         error     // describes the records that neither the bucket nor this replica has
 }
 
-// quietTicks is how many ticks the pause after failed rounds must reach before they are reported.
+// quietTicks is the backoff, in ticks, from which failed rounds are reported.
 const quietTicks = 4
 
 // leads reports whether the job's term still lasts, as far as this replica knows.
@@ -115,7 +115,7 @@ func (j *job) recordOutcome(ctx context.Context, last *error, err error) {
 	j.s.mu.Lock()
 	defer j.s.mu.Unlock()
 	if err != nil && *last == nil && ctx.Err() == nil && j.leads() {
-		j.log.Error("a partition's work in the bucket fails; it is tried again", "error", err)
+		j.log.Error("a partition's object storage task failed; retrying", "error", err)
 	}
 	*last = err
 }
@@ -152,12 +152,12 @@ func (j *job) round(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 
-	// Retention and these three duties are independent, so the failure of one stops no other.
+	// Retention and these three tasks are independent, so the failure of one stops no other.
 	modeErr := j.switchMode(ctx, &cfg)
 	listErr := j.advanceList(ctx, &cfg, plan, pin)
 	sweepErr := j.scheduleSweep(ctx, &cfg, pin)
 	if plan.due && listErr == nil {
-		return true, nil // The failures of other duties must not slow the uploads down.
+		return true, nil // The failures of other tasks must not slow the uploads down.
 	}
 	return false, cmp.Or(listErr, retentionErr, modeErr, sweepErr)
 }
@@ -168,7 +168,7 @@ func (j *job) usesBucket(cfg *partition.TopicConfig) bool {
 	return uploads || j.origin != nil || j.t.List().Version != 0
 }
 
-// advanceList lets the list follow the log. Then it saves the list, and pins it if a backup asks.
+// advanceList brings the object list up to date with the log. Then it saves the list, and pins it if a backup asks.
 func (j *job) advanceList(ctx context.Context, cfg *partition.TopicConfig, plan uploadPlan, pin *pinRequest) error {
 	var err error
 	switch {

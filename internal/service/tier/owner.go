@@ -51,7 +51,7 @@ func checkOwner(o ownership) error {
 	case slices.Contains(o.marks, o.owner.Copied()):
 		return copiedError(o.owner)
 	case slices.Contains(o.marks, o.owner.Recovered(o.incarnation)):
-		// This does not stop the node, because a recovery drill with the original's URL writes the note too.
+		// This does not stop the node, because a recovery drill with the original's URL writes the fencing object too.
 		return fmt.Errorf("%w: stop this node, and start it with an empty --data-dir; "+
 			"if the recovery was a drill or a mistake, stop its nodes for good, and then delete the object %s",
 			errRecovered, objformat.Owners+o.owner.Recovered(o.incarnation))
@@ -63,7 +63,7 @@ func copiedError(o objformat.Owner) error {
 	return fmt.Errorf("%w: stop the copy for good, and then delete the object %s", errCopied, objformat.Owners+o.Copied())
 }
 
-// fenceAncestors writes the notes that keep the cluster's earlier incarnations out of the bucket.
+// fenceAncestors writes the fencing objects that keep the cluster's earlier incarnations out of the bucket.
 func (s *Service) fenceAncestors(ctx context.Context, state *BucketState) {
 	for _, earlier := range s.Image().RecoveredFrom() {
 		if note := state.Owner.Recovered(earlier); !slices.Contains(state.marks, note) {
@@ -73,13 +73,12 @@ func (s *Service) fenceAncestors(ctx context.Context, state *BucketState) {
 	}
 }
 
-// presence describes the mark, an object with which this process shows that it runs.
+// presence describes this process's mark, an object in the bucket that shows that the process is running.
 //
-// A cluster and a copy of its data directories have the same id and the same owner epoch, so
-// checkOwner can't tell them apart. Each process therefore writes a mark, and deletes the other
-// marks of its data directory. A process can only delete a mark that it has seen. So if another
-// mark has replaced this one, two processes have run at the same time. The late requests of a
-// predecessor never have that effect.
+// A cluster and a copy of its data directories have the same id and the same owner epoch, so checkOwner can't tell them
+// apart. Each process therefore writes a mark, and deletes the other marks of its data directory. A process can only
+// delete a mark that it has seen. So if another mark has replaced this one, two processes have run at the same time.
+// The late requests of a predecessor never have that effect.
 type presence struct {
 	nonce   int64 // ends the mark's name
 	written bool  // the mark has been in the bucket
@@ -118,7 +117,7 @@ func (s *Service) showPresence(ctx context.Context, state *BucketState) error {
 	do, others := decidePresence(state.marks, prefix, own, s.presence.written)
 	switch do {
 	case reportCopy:
-		// If the note can't be written, written stays set, and the next Refresh tries again.
+		// If the fencing object can't be written, written stays set, and the next Refresh tries again.
 		if err := objformat.Put(ctx, s.store, objformat.Owners+state.Owner.Copied(), s.Node); err == nil {
 			s.presence.written = false
 		}

@@ -30,7 +30,7 @@ type pinRequest struct {
 	status  PinStatus
 }
 
-// pinning is what a job remembers from one pinRequest to the next.
+// pinning is what a job keeps from one pinRequest to the next.
 type pinning struct {
 	checkedFor string // the backup for which it has last looked for missing objects
 	pinWrites  int
@@ -114,7 +114,7 @@ func (j *job) pendingPin(ctx context.Context) (*pinRequest, error) {
 	}
 	if j.checkedFor != pin.backup {
 		j.checkedFor = pin.backup
-		j.suspect.Store(true) // A backup must not inherit a loss.
+		j.suspect.Store(true) // A backup must not refer to missing objects.
 	}
 	return pin, nil
 }
@@ -161,8 +161,8 @@ func (j *job) finishPin(ctx context.Context, pin *pinRequest) error {
 	return j.writePin(ctx, pin, j.t.Saved())
 }
 
-// writePin writes a list for a backup. The pin counts only if this replica still leads afterwards,
-// because then each sweep by a later list finds it.
+// writePin writes a list for a backup. The pin counts only if this replica still leads afterwards, because then each
+// sweep that is based on a later list finds it.
 func (j *job) writePin(ctx context.Context, pin *pinRequest, saved objformat.Saved) error {
 	j.pinWrites++ // Each write has its own name, so that a late one replaces no other.
 	done := saved.Pin(fmt.Sprintf("%s-%d", objformat.PinName(pin.backup, j.savedVersion), j.pinWrites))

@@ -162,9 +162,9 @@ func (j *job) download(origin objformat.View, step *partition.Import) error {
 	return err
 }
 
-// missingMarkers returns the markers that lay behind the end of the origin's list, with offsets
-// from the given one on. Only stable records are uploaded, so all listed transactions had ended.
-// Those that the origin does not call aborted were committed.
+// missingMarkers returns the transaction markers that lay beyond the end of the origin's list, with offsets from the
+// given one on. Only stable records are uploaded, so all listed transactions had ended. Those that the origin does not
+// call aborted were committed.
 func (j *job) missingMarkers(origin objformat.View, offset int64) ([]byte, error) {
 	aborted, err := origin.Unmarked()
 	if err != nil {

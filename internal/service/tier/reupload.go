@@ -40,10 +40,9 @@ func (g *gaps) add(from, to, localStart int64, serves bool) {
 // canRelist reports whether new objects can close the gaps, because this replica has all their records.
 func (g *gaps) canRelist() bool { return g.found && g.lost == 0 }
 
-// reuploadMissing looks for listed objects that the bucket lacks, if there may be some. It uploads
-// them again under their names, which repairs the backups too. If the local files give other bytes
-// but have the records, it lists new objects. Otherwise it reports the loss, until the objects are
-// back or the log starts behind them.
+// reuploadMissing looks for listed objects that the bucket lacks, if there may be some. It uploads them again under
+// their names, which repairs the backups too. If the local files give other bytes but have the records, it lists new
+// objects. Otherwise it reports the loss, until the objects are back or the log starts after them.
 func (j *job) reuploadMissing(ctx context.Context) error {
 	suspect := j.suspect.Swap(false)
 	if due := j.recheckIsDue(); !due && !suspect {

@@ -39,8 +39,8 @@ func (j *job) saveChangedShares(ctx context.Context, shares []byte) error {
 	return j.putList(ctx, saved)
 }
 
-// sharesFor returns the state of share groups with which the present list is saved. A topic that is not
-// tiered keeps that of its last backup, because the results of later work are in no backup either.
+// sharesFor returns the state of share groups with which the present list is saved. A topic that is not tiered keeps
+// that of its last backup, because the output for records that were processed later is in no backup either.
 func (j *job) sharesFor(ctx context.Context, present objformat.Saved) ([]byte, error) {
 	if present.Shares == nil || j.t.Config().Tiering.Enabled {
 		return present.Shares, nil

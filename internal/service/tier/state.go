@@ -55,7 +55,7 @@ func (s *Service) Refresh(ctx context.Context) *BucketState {
 		// The recovery may be a drill on a copy of this node's disk, which must not keep the bucket.
 		state.Err = cmp.Or(s.showPresence(limited, &read), err)
 	case errors.Is(err, errCopied):
-		s.presence.written = false // The note about the copy explains a missing mark too.
+		s.presence.written = false // The fencing object about the copy explains a missing mark too.
 		state.Err = err
 	case limited.Err() != nil:
 		state.Err = fmt.Errorf("%w (%w)", errStoreTimeout, err)

@@ -16,19 +16,19 @@ const (
 	garbageBatch = 8 * parallelDeletions
 )
 
-// namer reports whether a list names an object. objformat.View implements it.
+// referrer reports whether a list refers to an object. objformat.View implements it.
 type namer interface {
 	Names(objformat.Object) (bool, error)
 }
 
-// references are the lists that keep objects from a sweep.
+// references are the lists that protect objects from garbage collection.
 type references struct {
 	version int64   // of base
 	base    namer   // the list by which the folder is swept
 	pins    []namer // the lists of backups
 }
 
-// verdict says why an object stays, or that it goes. The zero value keeps it.
+// reachability says why an object is kept, or that it is garbage. The zero value keeps it.
 type verdict int
 
 const (
@@ -39,10 +39,10 @@ const (
 	garbage
 )
 
-// judge decides whether a sweep deletes an object, of which only the name is known.
+// classifyObject decides whether a sweep deletes an object, of which only the name is known.
 //
-// Only the list of an object's own version can add it. So if the object is not newer than the base
-// and the base lacks it, no later list has it. That holds even if the sweeping leader is deposed.
+// Only the list of an object's own version can add it. So if the object is not newer than the base and the base lacks
+// it, no later list has it. That holds even if the sweeping leader is deposed.
 func judge(o objformat.Object, refs references) (verdict, error) {
 	if o.Version > refs.version {
 		return newer, nil
@@ -69,9 +69,9 @@ func judge(o objformat.Object, refs references) (verdict, error) {
 	return garbage, nil
 }
 
-// Sweep deletes the objects of a folder that no list and no backup can name any more, and the lists
-// before base. The list base must be committed and saved. complete says that the sweep has seen
-// objects for all records of base.
+// Sweep garbage-collects a folder. It deletes the objects that no list and no backup can refer to any more, and the
+// lists older than base, which must be committed and saved. complete says that the sweep has seen objects for all
+// records of base.
 func (s *Service) Sweep(ctx context.Context, f objformat.Folder, base *objformat.List) (complete bool, err error) {
 	pins, err := s.sweepPins(ctx, f)
 	if err != nil {
@@ -104,7 +104,7 @@ type sweeper struct {
 	seenTo  int64    // the folder has the base's objects up to this offset, without a gap
 }
 
-// scan judges each object in a part of the folder. It leaves foreign names alone.
+// scan classifies each object in a part of the folder. It ignores names that it can't parse.
 func (w *sweeper) scan(ctx context.Context, part string) error {
 	return objstore.Each(ctx, w.s.store, w.folder.Key(part), func(name string) error {
 		o, ok := objformat.ParseName(part + name)

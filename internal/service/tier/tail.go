@@ -11,8 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/seal"
 )
 
-// ending ends the transactions that were open at a cut. In a backup their outcomes may differ from
-// those that they have got since.
+// ending has the markers that end the transactions which were open at a cut. Their outcomes in the backup may differ
+// from their later outcomes in the live log.
 type ending struct {
 	from, to int64 // the offsets of the markers
 	markers  []byte

@@ -1,15 +1,14 @@
-// Package tier does the work of partitions' leaders in the bucket: it uploads records, pins lists
-// for backups, deletes the objects that no list names, and fills restored partitions.
+// Package tier implements tiered storage on partition leaders. Each partition has a replicated list of its objects in
+// object storage (objformat.List). The leader uploads records and adds them to the list, saves copies of the list for
+// backups (pins), garbage-collects unreferenced objects (sweeps), and fills restored partitions.
 // docs/internals/bucket.md explains why these steps lose nothing.
 //
-// Each partition that is led here and uses the bucket has a job. Workers run the jobs in rounds,
-// and no job has two rounds at a time. A job ends with its leader's term, and keeps nothing that
-// its successor needs.
+// Each partition that is led here and uses the bucket has a job. Workers run the jobs in rounds, and no job has two
+// rounds at a time. A job ends with its leader's term, and keeps nothing that its successor needs.
 //
-// The decisions are functions that do no I/O: checkOwner and decidePresence say who may write,
-// decideHistory whether a list has diverged, decideMode whether replicas may delete local files,
-// checkCut whether a backup can still have its moment, and decideSweep and judge
-// which objects are deleted.
+// The decisions are functions that do no I/O: checkOwner and decidePresence say who may write, decideHistory whether a
+// list has diverged, decideMode whether replicas may delete local files, checkCut whether a backup's point in time is
+// still valid, and decideSweep and classifyObject which objects are deleted.
 package tier
 
 import (

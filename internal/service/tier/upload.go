@@ -188,7 +188,7 @@ func (j *job) ageOf(o objformat.Object) int64 {
 // readBatches reads the batches for buildObject, and returns the offset that follows them.
 func readBatches(l *segment.Log, buf []byte, from, limit, maxBytes int64) (batches []byte, to int64, err error) {
 	if start := l.State().Start; from < start {
-		return nil, 0, fmt.Errorf("the offsets from %d on are neither listed nor on this node: "+
+		return nil, 0, fmt.Errorf("the offsets from %d on are neither in object storage nor on this node: "+
 			"if that stays, trim the partition up to %d", from, start)
 	}
 	size := min(segment.Uploads{Log: l}.BytesFrom(from), maxBytes)

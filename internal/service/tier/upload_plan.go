@@ -7,7 +7,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
-// companionInterval is the longest time between two uploads of groups' offsets or of schemas.
+// companionInterval is the longest time between two uploads of committed offsets or of schemas.
 const companionInterval = 10 * time.Minute
 
 // uploadPlan says what a round uploads.

@@ -11,7 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
-// Usage returns the figures of the partitions that are led here, as far as q asks for them.
+// Usage returns the usage statistics of the partitions that are led here, as far as q asks for them.
 func (s *Service) Usage(q adminapi.BucketQuery) adminapi.BucketUsage {
 	u := adminapi.BucketUsage{Topic: q.Topic}
 	if err := cmp.Or(s.BucketState().Err, s.Cache.Failure(2*s.Check)); isFault(err) {
@@ -30,7 +30,7 @@ func (s *Service) Usage(q adminapi.BucketQuery) adminapi.BucketUsage {
 	return u
 }
 
-// usageOf returns the figures of one partition.
+// usageOf returns the usage statistics of one partition.
 func (s *Service) usageOf(p *partition.Partition) adminapi.BucketUsage {
 	t := p.Tier()
 	u := adminapi.BucketUsage{InBucket: t.List().Bytes(), OnlyLocal: bytesFrom(t, t.List().End)}
@@ -47,7 +47,7 @@ func (s *Service) usageOf(p *partition.Partition) adminapi.BucketUsage {
 	return u
 }
 
-// report adds the job's delay and failures to the figures of its partition. The caller holds Service.mu.
+// report adds the job's delay and failures to the usage statistics of its partition. The caller holds Service.mu.
 func (j *job) report(u *adminapi.BucketUsage) {
 	if !j.dueSince.IsZero() {
 		u.Overdue = int64(j.s.Clock.Now().Sub(j.dueSince) / time.Second)

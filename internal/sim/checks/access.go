@@ -9,16 +9,15 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// Access is the model of users' permissions. An administrator gives permissions and takes them
-// away, and notes between which times each change took effect. A change counts everywhere once it
-// has been answered and Bound has passed. So a request must be served if the user was allowed it at
-// every moment from Bound before it was sent until it was answered, and must be refused if there
-// was no such moment.
+// Access is the model of authorization. An administrator grants and revokes permissions, and records
+// the interval in which each change took effect. A change is in force on every node once it has been
+// acknowledged and Bound has passed. So a request must be served if it was allowed at every moment from
+// Bound before it was sent until its response, and must be denied if there was no such moment.
 type Access struct {
 	w *Model
-	// Bound is how long after its answer a change counts on every node.
+	// Bound is how long an acknowledged change may take to be in force on every node.
 	Bound time.Duration
-	// Enforced is when ACLs counted on all nodes, zero before that.
+	// Enforced is the time from which all nodes enforced ACLs. It is zero before that.
 	Enforced time.Time
 	Users    []*User
 }
@@ -26,11 +25,11 @@ type Access struct {
 // User is a principal whose permissions change.
 type User struct {
 	Name string
-	// Password is salted, nil for a user that nodes know by a certificate.
+	// Password is the salted password. It is nil for a user that authenticates with a certificate.
 	Password []byte
 	Exists   Switch
 	Rules    []*Rule
-	// AtOnce says that nothing is wrong with the cluster: a change counts from its answer on.
+	// AtOnce means that the cluster has no faults, so a change is in force as soon as it is acknowledged.
 	AtOnce bool
 }
 
@@ -135,7 +134,8 @@ func NewAccess(w *Model, bound time.Duration) *Access {
 	return &Access{w: w, Bound: time.Duration(float64(bound) * slowest)}
 }
 
-// Judge checks whether a request was rightly served or refused. It is called when the node answers.
+// CheckAuthorization checks that a request was correctly allowed or denied. It is called when the node
+// responds.
 func (a *Access) Judge(u *User, op auth.Operation, kind auth.ResourceType, name string, sent time.Time, refused bool, where string) {
 	from := a.window(u, sent)
 	if a.Enforced.IsZero() || from.Before(a.Enforced) {
@@ -153,7 +153,7 @@ func (a *Access) Judge(u *User, op auth.Operation, kind auth.ResourceType, name 
 	}
 }
 
-// JudgeLogin checks whether a user was rightly let in, or turned away.
+// CheckLogin checks that a user's authentication correctly succeeded or failed.
 func (a *Access) JudgeLogin(u *User, sent time.Time, refused bool, where string) {
 	from, now := a.window(u, sent), a.w.Clock.Now()
 	switch {

@@ -7,8 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/placement"
 )
 
-// Balanced returns whether no partition moves, and none would by itself: the balance must come to
-// rest.
+// Balanced returns whether no reassignment is in progress and the balancer would start none. Automatic
+// balancing must converge.
 func (w *Model) Balanced() bool {
 	img := w.IntactNode().Image()
 	var live []int32

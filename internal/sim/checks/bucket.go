@@ -37,7 +37,8 @@ func viewIn(s *engine.Store, f objformat.Folder, l *objformat.List) objformat.Vi
 	return objformat.View{Cache: cache, Folder: f, List: l}.Waiting(context.Background())
 }
 
-// fetcher returns the Fetch of a replica. What that would download comes from the store at once.
+// fetcher returns a replica's Fetch function. Data that Fetch would download is read from the object
+// store without delay.
 func fetcher(s *engine.Store, p *partition.Partition) func(partition.FetchRequest) (partition.FetchResult, error) {
 	t := p.Tier()
 	if s == nil || !t.List().Serves() {
@@ -53,12 +54,13 @@ func fetcher(s *engine.Store, p *partition.Partition) func(partition.FetchReques
 	}
 }
 
-// ReadTiers returns the whole log of a replica, whose cluster has the store s or none.
+// ReadTiers returns the whole log of a replica, local and tiered. s is the cluster's object store, or
+// nil.
 func ReadTiers(s *engine.Store, p *partition.Partition) ([]byte, error) {
 	return readWith(fetcher(s, p), p.LogStart(), p.HighWatermark())
 }
 
-// Bucket checks a cluster's store.
+// Bucket checks the contents of a cluster's object store.
 type Bucket struct {
 	w       *Model
 	store   *engine.Store
@@ -124,8 +126,8 @@ func (b *Bucket) each(f func(*Partition, *metadata.Topic, *metadata.Partition)) 
 	}
 }
 
-// Check checks that no needed object is missing, that each list of a compacted log is whole, and
-// that each backup is one moment.
+// Check checks that no needed object is missing, that each object list of a compacted log is complete,
+// and that each backup is point-in-time consistent.
 func (b *Bucket) Check() {
 	b.checkMoments()
 	b.each(func(p *Partition, t *metadata.Topic, part *metadata.Partition) {
@@ -161,7 +163,7 @@ func (b *Bucket) read(p *Partition, key string, v objformat.View) {
 	}
 }
 
-// Garbage returns the key of an object that nothing names, or "".
+// Garbage returns the key of an unreferenced object, or "".
 func (b *Bucket) Garbage() (key string) {
 	b.each(func(p *Partition, t *metadata.Topic, part *metadata.Partition) {
 		_, lists := b.needed(t, part, true)
@@ -204,7 +206,8 @@ func (w *Model) auditCopy(p *Partition, start, end int64, raw []byte, where stri
 	for _, key := range slices.Sorted(maps.Keys(last)) {
 		want := last[key]
 		if at, there := seen[key]; there && at != want.offset || !there && want.record().value != nil && !p.Compacted.mayFollow(key) {
-			w.Fail("%s, %s: of the offsets [%d, %d), the last record of %s is at %d, and the copy's at %d (there: %v)", p, where, start, end, key, want.offset, at, there)
+			w.Fail("%s, %s: of the offsets [%d, %d), the last record of %s is at %d, and the copy's at %d (there: %v)",
+				p, where, start, end, key, want.offset, at, there)
 		}
 	}
 	w.Counts["copies of compacted logs read completely"]++

@@ -115,7 +115,8 @@ func (w *Model) checkCompactedBatch(p *Partition, raw []byte, where string, each
 	}
 	b := k.batches[producerSeq{h.ProducerID, h.BaseSequence}]
 	if b == nil || b.Count != h.LastOffsetDelta+1 {
-		w.Fail("%s, %s: no client has sent the batch at offset %d: producer %d seq %d, %d offsets", p, where, h.BaseOffset, h.ProducerID, h.BaseSequence, h.LastOffsetDelta+1)
+		w.Fail("%s, %s: no client has sent the batch at offset %d: producer %d seq %d, %d offsets", p,
+			where, h.BaseOffset, h.ProducerID, h.BaseSequence, h.LastOffsetDelta+1)
 		return 0, false
 	}
 	known, seen := p.stored[h.BaseOffset]
@@ -251,7 +252,7 @@ func (w *Model) Audit(p *Partition, start, hw int64, raw []byte, where string) {
 		if !ok || last.offset >= hw || last.offset < start || there && at >= last.offset {
 			continue
 		}
-		if there || last.record().value != nil && !p.Compacted.mayFollow(key) { // a tombstone whose fate is unknown may have been written and removed
+		if there || last.record().value != nil && !p.Compacted.mayFollow(key) { // a tombstone whose outcome is unknown may have been written and removed
 			w.Fail("%s, %s: the last record of %s is at offset %d, and what is left of the key ends at %d (there: %v, log from %d to %d)", p, where, key,
 				last.offset, at, there, start, hw)
 			return

@@ -119,7 +119,8 @@ func TestACompactedRecordMustBeWhatWasSent(t *testing.T) {
 	w, p, by := compactedPart(t)
 	a, b := by.writeBatch(w, 0, false), by.writeBatch(w, 1, false)
 	record.SetOffset(b.Bytes, 0, 1)
-	if w.checkCompactedRecords(p, 0, b.Bytes, "moved", func(int64, *keyedRecord) {}); w.Failed == nil || !strings.Contains(w.Failed.Error(), "offset 0 held batch") {
+	if w.checkCompactedRecords(p, 0, b.Bytes, "moved", func(int64, *keyedRecord) {}); w.Failed == nil ||
+		!strings.Contains(w.Failed.Error(), "offset 0 held batch") {
 		t.Errorf("%v, and batch %d is at 0", w.Failed, a.ID)
 	}
 }
@@ -130,16 +131,49 @@ func TestAReassignmentMustEndWhereItWasWanted(t *testing.T) {
 		now   []int32
 		want  string
 	}{
-		"as wanted":            {moves: []Move{{to: []int32{1, 2, 4}, known: true, accepted: true, image: 1}}, now: []int32{1, 2, 4}},
-		"half way":             {moves: []Move{{to: []int32{2, 3, 4}, known: true, accepted: true, image: 1}}, now: []int32{1, 2, 4}, want: "the last reassignment wanted"},
-		"the first of two":     {moves: []Move{{to: []int32{1, 2, 4}, known: true, accepted: true, image: 5}, {to: []int32{1, 2, 3}, known: true, accepted: true, from: 5, image: 9}}, now: []int32{1, 2, 4}, want: "the last reassignment wanted"},
-		"turned back":          {moves: []Move{{to: []int32{1, 2, 4}, before: []int32{1, 2, 3}, known: true, accepted: true, image: 5}, {Cancel: true, before: []int32{1, 2, 3}, known: true, accepted: true, from: 5, image: 9}}, now: []int32{1, 2, 3}},
-		"turned back half way": {moves: []Move{{to: []int32{3, 4, 5}, before: []int32{1, 2, 3}, known: true, accepted: true, image: 5}, {Cancel: true, before: []int32{1, 2, 3}, known: true, accepted: true, from: 5, image: 9}}, now: []int32{2, 3, 4}, want: "which no reassignment wanted"},
-		"the first of two, whose answer was lost": {moves: []Move{{to: []int32{1, 2, 4}, known: true, accepted: true, from: 4, image: 12}, {to: []int32{1, 2, 3}, known: true, accepted: true, from: 5, image: 9}}, now: []int32{1, 2, 3}},
-		"nothing to do, twice":                    {moves: []Move{{to: []int32{1, 2, 4}, known: true, accepted: true, from: 5, image: 5}, {to: []int32{1, 2, 4}, known: true, accepted: true, from: 5, image: 5}}, now: []int32{1, 2, 4}},
-		"nobody knows":                            {moves: []Move{{to: []int32{1, 2, 4}, before: []int32{1, 2, 3}}}, now: []int32{1, 2, 3}},
-		"nobody knows, and where it was neither":  {moves: []Move{{to: []int32{1, 2, 4}}}, now: []int32{1, 2, 3}},
-		"refused":                                 {moves: []Move{{to: []int32{1, 2, 4}, before: []int32{1, 2, 3}, known: true}}, now: []int32{1, 2, 3}},
+		"as wanted": {moves: []Move{{to: []int32{1, 2, 4}, known: true, accepted: true, image: 1}}, now: []int32{1, 2, 4}},
+		"half way": {
+			moves: []Move{{to: []int32{2, 3, 4}, known: true, accepted: true, image: 1}}, now: []int32{1, 2, 4},
+			want: "the last reassignment wanted",
+		},
+		"the first of two": {
+			moves: []Move{
+				{to: []int32{1, 2, 4}, known: true, accepted: true, image: 5},
+				{to: []int32{1, 2, 3}, known: true, accepted: true, from: 5, image: 9},
+			},
+			now: []int32{1, 2, 4}, want: "the last reassignment wanted",
+		},
+		"turned back": {
+			moves: []Move{
+				{to: []int32{1, 2, 4}, before: []int32{1, 2, 3}, known: true, accepted: true, image: 5},
+				{Cancel: true, before: []int32{1, 2, 3}, known: true, accepted: true, from: 5, image: 9},
+			},
+			now: []int32{1, 2, 3},
+		},
+		"turned back half way": {
+			moves: []Move{
+				{to: []int32{3, 4, 5}, before: []int32{1, 2, 3}, known: true, accepted: true, image: 5},
+				{Cancel: true, before: []int32{1, 2, 3}, known: true, accepted: true, from: 5, image: 9},
+			},
+			now: []int32{2, 3, 4}, want: "which no reassignment wanted",
+		},
+		"the first of two, whose answer was lost": {
+			moves: []Move{
+				{to: []int32{1, 2, 4}, known: true, accepted: true, from: 4, image: 12},
+				{to: []int32{1, 2, 3}, known: true, accepted: true, from: 5, image: 9},
+			},
+			now: []int32{1, 2, 3},
+		},
+		"nothing to do, twice": {
+			moves: []Move{
+				{to: []int32{1, 2, 4}, known: true, accepted: true, from: 5, image: 5},
+				{to: []int32{1, 2, 4}, known: true, accepted: true, from: 5, image: 5},
+			},
+			now: []int32{1, 2, 4},
+		},
+		"nobody knows":                           {moves: []Move{{to: []int32{1, 2, 4}, before: []int32{1, 2, 3}}}, now: []int32{1, 2, 3}},
+		"nobody knows, and where it was neither": {moves: []Move{{to: []int32{1, 2, 4}}}, now: []int32{1, 2, 3}},
+		"refused":                                {moves: []Move{{to: []int32{1, 2, 4}, before: []int32{1, 2, 3}, known: true}}, now: []int32{1, 2, 3}},
 	} {
 		w := testModel(t, Rules{})
 		for i := range c.moves {

@@ -340,7 +340,7 @@ func (n *consumerState) mayRemove(member string, b *groupBatch) (why string) {
 	return fmt.Sprintf("it has been silent for %v, and its session is %v", silent, w.Rules.Session)
 }
 
-// mayCommit returns why a commit of a member must not be in the log at its place, or "".
+// mayCommit returns why a member's commit is invalid at its position in the log, or "".
 func (n *consumerState) mayCommit(o *OffsetOp) (why string) {
 	m, c := n.members[o.Member], n.current[o.Member]
 	switch {
@@ -400,14 +400,15 @@ func (n *consumerState) settled() (why string, ok bool) {
 	return "", true
 }
 
-// ConsumerMembers is ClassicMembers for a consumer group, whose members must have everything that
-// they are to have.
+// ConsumerMembers is like ClassicMembers for a group that uses the consumer protocol. Its members must
+// have reached their target assignments.
 func (g *Group) ConsumerMembers(count int) (states []MemberState, ok bool) {
 	owners := 0
 	for _, m := range g.Members {
 		s := m.State()
 		c := g.consumer.current[s.ID]
-		if c == nil || !s.Positioned || s.Generation != c.epoch || c.epoch != g.consumer.epoch || c.state != 0 || PartitionNames(s.Owned) != PartitionNames(c.assigned) {
+		if c == nil || !s.Positioned || s.Generation != c.epoch || c.epoch != g.consumer.epoch ||
+			c.state != 0 || PartitionNames(s.Owned) != PartitionNames(c.assigned) {
 			continue
 		}
 		owners += len(s.Owned)

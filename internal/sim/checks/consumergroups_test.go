@@ -122,7 +122,8 @@ func TestTheModelOfGroupsFindsWhatMustNotHappen(t *testing.T) {
 			"which a uses and has not given back"},
 		{"its owner is fenced", append(two[:3:3], toldOf("a", 0), later(2*time.Second), wrote(gone(kindCurrent, "a"), gone(kindMember, "a")), current("b", 5, 0, 1),
 			toldOf("b", 0, 1)), ""},
-		{"a member that lives is taken out", append(two[:3:3], later(500*time.Millisecond), wrote(gone(kindCurrent, "a"), gone(kindMember, "a"))), "it has been silent for 500ms"},
+		{"a member that lives is taken out", append(two[:3:3], later(500*time.Millisecond),
+			wrote(gone(kindCurrent, "a"), gone(kindMember, "a"))), "it has been silent for 500ms"},
 		{"a member that does not give back is taken out", append(two[:3:3], wrote(memberRecord("a", "")), func(g *Group, l *groupLog) {
 			e := g.currentRecord("a", 5)
 			e.consumer.current.revoking = g.Partitions[:1]
@@ -139,7 +140,9 @@ func TestTheModelOfGroupsFindsWhatMustNotHappen(t *testing.T) {
 		{"the group ends with members", append(two[:3:3], wrote(gone(kindEpoch, ""))), "and has members"},
 		{"a commit of its epoch", append(two[:3:3], commitOf("a", 5, 7), found(7)), ""},
 		{"a commit of an old epoch, of what it had by then", append(two[:3:3], wrote(epochRecord(6)), current("a", 6, 0), commitOf("a", 5, 7)), ""},
-		{"a commit of an old epoch, of what it had not", append(two[:3:3], wrote(epochRecord(6)), current("a", 6), current("b", 6, 0), commitOf("b", 5, 7)), "has the partition since 6"},
+		{"a commit of an old epoch, of what it had not",
+			append(two[:3:3], wrote(epochRecord(6)), current("a", 6), current("b", 6, 0), commitOf("b", 5, 7)),
+			"has the partition since 6"},
 		{"a commit of nobody's", append(two[:3:3], commitOf("x", 5, 7)), "it is no member"},
 		{"a commit without membership", append(two[:3:3], commitOf("", -1, 7)), "and the group has members"},
 		{"an offset goes back", []groupEvent{commitOf("", -1, 7), commitOf("", -1, 6)}, "goes back from 7 to 6"},
@@ -153,7 +156,8 @@ func TestTheModelOfGroupsFindsWhatMustNotHappen(t *testing.T) {
 			offsetGone(g, l)
 			g.CheckRemoval(r)
 		}, found(-1), commitOf("", -1, 3), found(3)}, ""},
-		{"a deletion is only said", []groupEvent{commitOf("", -1, 7), func(g *Group, _ *groupLog) { g.CheckRemoval(g.BeginRemoval(nil)) }}, "and its last record in the log is commit"},
+		{"a deletion is only said", []groupEvent{commitOf("", -1, 7),
+			func(g *Group, _ *groupLog) { g.CheckRemoval(g.BeginRemoval(nil)) }}, "and its last record in the log is commit"},
 		{"compaction loses an offset", []groupEvent{commitOf("", -1, 7), func(_ *Group, l *groupLog) { l.checkLoaded(map[string]int64{}) }}, "is gone"},
 		{"compaction loses what nobody has seen go", []groupEvent{commitOf("", -1, 7), func(_ *Group, l *groupLog) {
 			l.hasGaps = true

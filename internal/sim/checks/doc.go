@@ -1,7 +1,6 @@
-// Package checks has the invariants of a cluster, and finds violations. Clients report their
-// requests and the answers to it, and it reads the logs of the replicas and of the coordinators of
-// groups. Some checks run all the time, and others when the faults are over and all replicas are
-// equal.
+// Package checks has the invariants of a cluster, and finds violations. Clients report their requests
+// and the responses to it, and it reads the logs of the replicas and of the group coordinators. Some
+// checks run all the time, and others when the faults are over and all replicas are equal.
 //
 // The state is in Model, which embeds the cluster. Files have one subject each: batches and
 // replicas (model.go, replicas.go), compacted partitions, topics as linearizable registers
@@ -16,15 +15,15 @@
 //     seen.
 //   - A term has one leader, and no replica votes for two candidates in it.
 //   - A reader of a compacted topic finds the last record of each key below the high watermark, or
-//     a tombstone of it whose time is up and no older record. Each record that it lacks was
+//     a tombstone of it that has expired and no older record. Each record that it lacks was
 //     followed by a later one with the same key.
 //
 // # Groups
 //
 //   - A generation, an assignment or a committed offset is in the log before a member is told it.
 //   - A partition is assigned to a member after its previous owner has given it back or left.
-//   - No member is removed that was heard of within its session. A static member that restarts
-//     within its session keeps generation and assignment, and its old instance is refused.
+//   - No member is removed that was heard from within its session timeout. A static member that restarts
+//     within its session keeps generation and assignment, and its old instance is fenced.
 //   - Groups and offsets disappear only by deletion or expiry, and do not come back.
 //
 // # Transactions
@@ -39,11 +38,11 @@
 //
 // # Share groups
 //
-//   - Each record that the log keeps ends accepted or dead, and each dead one has a dead letter.
+//   - Each record that the log keeps is eventually accepted or written to the DLQ.
 //   - A fetch that begins after an acceptance or rejection was answered does not get the record.
 //   - No two members hold a record in one term, and none gets one of an aborted transaction.
 //   - A delivery count rises with each release, and never exceeds the limit.
-//   - Only an administrator lowers a start, and replicas have equal state at equal indexes.
+//   - Only an administrator lowers a start offset, and replicas have equal state at equal indexes.
 //
 // # Streams groups
 //
@@ -54,26 +53,26 @@
 //
 // # Schemas
 //
-//   - An id means one schema for ever, and every node finds an answered one (clients.SchemaLoad).
+//   - An id means one schema for ever, and every node finds a registered one (clients.SchemaLoad).
 //
-// # Permissions and quotas
+// # Authorization and quotas
 //
-//   - A guest is refused every request that no ACL has allowed since Bound before the request, and
-//     served every request that was allowed for all that time. A deleted user can't log in and is
+//   - A user is denied every request that no ACL has allowed since Bound before the request, and
+//     served every request that was allowed for all that time. A deleted user can't authenticate and is
 //     disconnected.
-//   - A client gets no more of a node than its quota: the rate, the savings, and one request for
-//     each connection beyond them. It is told to wait for exactly as long as its quota is used up.
-//   - No node ever holds a part of an alteration of quotas.
+//   - A client gets no more of a node than its quota: the rate, the burst allowance, and one request for
+//     each connection beyond them. It is throttled for exactly as long as its quota is used up.
+//   - No node ever applies a quota alteration partially.
 //
-// # Changes of the cluster
+// # Cluster changes
 //
 //   - Operations on topics, configs and committed offsets are linearizable, producer ids are
 //     unique, and all nodes hold the same metadata, byte by byte.
 //   - A reassignment ends with the requested replicas, or with the previous ones if it was
-//     cancelled. Automatic moves come to rest.
-//   - An emptied disk is refused under its old id, and a removed node is refused for good.
-//   - Replicas that only learn are sent no more than their throttle allows, except for one second's
-//     worth and one piece on credit.
+//     cancelled. Automatic reassignments converge.
+//   - A retired data directory is rejected, and a removed node is rejected permanently.
+//   - Learners are sent no more than their throttle allows, except for one second's
+//     worth and one message on credit.
 //
 // # Progress
 //

@@ -72,7 +72,7 @@ func (g *Group) mayExpire(o *OffsetOp, now int64) bool {
 	return len(g.consumer.members) == 0 && now-since >= g.w.Rules.Retention.Milliseconds() && g.w.Clock.Now().Sub(o.begun) >= g.w.certainPart(g.w.Rules.Retention)
 }
 
-// offsetRemoved notes that a partition has no committed offset from this place in the log on.
+// offsetRemoved notes that a partition has no committed offset from this position in the log on.
 func (g *Group) offsetRemoved(part *Partition, at int64) {
 	g.tick++
 	o := &OffsetOp{ID: len(g.ops) + 1, part: part, removal: true, Offset: -1, generation: -1, back: g.tick, at: at, applied: true, version: g.versions(part) + 1}

@@ -48,7 +48,7 @@ type Member interface {
 	CommitAgain(p *Partition)
 }
 
-// MemberState is a member's own view of its place in a group.
+// MemberState is a member's own view of its group membership.
 type MemberState struct {
 	Name, ID   string
 	Generation int32
@@ -236,8 +236,8 @@ func (g *Group) Settled() (why string, ok bool) {
 	return g.consumed()
 }
 
-// ClassicMembers returns the members of a classic group that know the present generation, and
-// whether they are all of it and so many.
+// ClassicMembers returns the members of a classic group that know the current generation. It also
+// reports whether they make up the whole generation and have the expected number.
 func (g *Group) ClassicMembers(count int) (states []MemberState, ok bool) {
 	gen := g.generations[g.Generation]
 	if gen == nil || len(gen.members) != count {

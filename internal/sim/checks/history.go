@@ -12,7 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
 
-// History is all operations on the topics that come and go. Each name is a register, and a check at
+// History is all operations on the transient topics. Each name is a register, and a check at
 // the end searches for an order of the operations that real time allows and that explains their
 // outcomes (linearizability).
 type History struct {

@@ -9,7 +9,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// JobsTopic has one partition, which the share group JobsGroup works off by key and time.
+// JobsTopic has one partition, which the share group JobsGroup consumes with per-key ordering and
+// delayed delivery.
 const (
 	JobsTopic = "jobs"
 	JobsGroup = "ordered"

@@ -21,8 +21,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
-// Ledger has what clients were told by a cluster that loses majorities, and checks the promises of
-// a recovery. Each batch has one record, with a value of its own.
+// Ledger records the responses of a cluster that suffers quorum losses, and checks the guarantees of
+// disaster recovery. Each batch has one record, with a unique value.
 type Ledger struct {
 	w *Model
 	// Losses counts the times that nodes were lost.
@@ -113,7 +113,8 @@ func (l *Ledger) Lose(img *metadata.Image, survivors []*engine.Node, topics []st
 	}
 }
 
-// listedEnds returns where the newest lists of some topics end, if the cluster has a bucket.
+// listedEnds returns the end offsets of some topics' newest object lists, if the cluster has an object
+// store.
 func (l *Ledger) listedEnds(img *metadata.Image, topics []string) map[record.TopicPartition]int64 {
 	if l.w.Config.Store == nil {
 		return nil

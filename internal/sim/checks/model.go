@@ -84,7 +84,7 @@ type raftGroup struct {
 	part   *Partition // nil for topics that come and go
 }
 
-// Partition is the model of a partition of a topic that stays.
+// Partition is the model of a partition of a topic that exists for the whole run.
 type Partition struct {
 	Topic      string
 	TopicIndex int
@@ -138,7 +138,7 @@ type Batch struct {
 	producer   int64
 	seq        int32
 	Count      int32
-	body       uint64 // sum of its records, which no server may change
+	body       uint64 // checksum of its records, which no server may change
 	Bytes      []byte // nil when its producer does not need it any more
 	size       int
 	Invalid    bool // every server must refuse it
@@ -172,7 +172,7 @@ func NewPartition(topic string, index int32) *Partition {
 	return &Partition{Topic: topic, Index: index, stored: map[int64]storedBatch{}}
 }
 
-// AddPartition adds a partition of a topic that stays. policy is the topic's cleanup.policy, empty
+// AddPartition adds a partition of a permanent topic. policy is the topic's cleanup.policy, empty
 // for delete.
 func (w *Model) AddPartition(topic int, index int32, policy string) *Partition {
 	p := NewPartition(TopicName(topic), index)
@@ -246,8 +246,8 @@ func (b *Batch) shape() batchgen.Shape {
 	return batchgen.Sound()[n%len(batchgen.Sound())]
 }
 
-// recordSum is a checksum of a record and its place in the batch. That of a batch is the sum of its
-// records'.
+// recordSum is a checksum of a record and its index in the batch. A batch's checksum is the sum of its
+// records' checksums.
 func recordSum(place int32, ts int64, key, value []byte) uint64 {
 	var t engine.Hash
 	t.Mix(uint64(place), uint64(ts), uint64(len(key)))

@@ -18,9 +18,10 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// moment checks that a backup is the cluster at one moment: it has nothing unless it also has all
-// that was acknowledged before that was sent. So a finished job has its result, and no group is
-// ahead of its work. Transactions must be whole with their offsets, or aborted.
+// moment checks that a backup is point-in-time consistent: if it contains a write, it also contains
+// everything that was acknowledged before that write was sent. So a finished job has its result, and no
+// group's offsets are ahead of its output. Transactions must be complete, including their offsets, or
+// aborted.
 type moment struct {
 	w     *Model
 	where string
@@ -149,7 +150,8 @@ func (m *moment) readShares(p *Partition, saved *objformat.Saved) {
 	if err != nil {
 		return
 	}
-	// A deleted record that waits for its dead letter holds the start back, though later ones are done.
+	// A deleted record that waits to be written to the DLQ holds back the start offset, even if later
+	// records are finished.
 	for _, done := range state.Finished(ShareGroup).Below(saved.List.End) {
 		if done.First <= progress.Start {
 			progress.Start = max(progress.Start, done.End)
@@ -159,7 +161,8 @@ func (m *moment) readShares(p *Partition, saved *objformat.Saved) {
 		switch r := p.queue.records[at]; {
 		case r == nil || r.rejects > 0:
 		case at < progress.Start:
-			// A group also passes records that are exhausted or compacted away, and a late ack of them succeeds.
+			// A group also skips records that have reached the delivery limit or were compacted away, and a late
+			// ack of them succeeds.
 			lastAttempt := r.hold != nil && r.hold.count >= r.hold.by.s.Limit // Nobody may have seen it dead.
 			if !lastAttempt && !r.dead && !r.lettered && p.Compacted == nil {
 				m.has(r.acceptSent, "the acceptance of offset ", at, " of ", p)

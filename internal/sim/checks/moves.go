@@ -100,7 +100,7 @@ func (w *Model) checkMoved(t *metadata.Topic, p *metadata.Partition) {
 	if node, ok := w.strayReplica(t, p); ok {
 		w.Fail("%s: node %d still holds a replica, and its replicas are on %v", name, node, now)
 	}
-	if p.Change == nil && !isTransient(t.Name) && !w.Rules.Balanced { // a change stays under way only if a node of it is ruined, see equalReplicas
+	if p.Change == nil && !isTransient(t.Name) && !w.Rules.Balanced { // a change stays under way only if a node of it is unrecoverable, see equalReplicas
 		w.checkWanted(t.Name, p.Index, now)
 	}
 }

@@ -29,7 +29,7 @@ type Quotas struct {
 // both. Each request of the administrator sets all kinds of quota at once.
 type EntityQuotas struct {
 	Of quota.Entity
-	// Broad: they hold for clients without a name of their own, too.
+	// Broad means that the quotas also apply to clients without a name of their own.
 	Broad  bool
 	last   quota.Values  // as last acknowledged
 	asked  []*Alteration // all of them
@@ -73,7 +73,8 @@ func among(list []*Alteration, v quota.Values) bool {
 func (q *Quotas) Wrong(s *quota.Set) string {
 	for _, t := range q.Entities {
 		if v := s.Of(t.Of); v != t.last && !among(t.unsure, v) {
-			return fmt.Sprintf("%s, where %s was acknowledged last, and %d alterations have an unknown fate", describeQuota(t.Of, v), describeQuota(t.Of, t.last), len(t.unsure))
+			return fmt.Sprintf("%s, where %s was acknowledged last, and %d alterations have an unknown fate",
+				describeQuota(t.Of, v), describeQuota(t.Of, t.last), len(t.unsure))
 		}
 	}
 	return q.unknown(s)
@@ -89,8 +90,8 @@ func (q *Quotas) unknown(s *quota.Set) string {
 	return ""
 }
 
-// Observe checks that no node has ever made a part of an alteration, and notes when the quotas
-// of each change.
+// Observe checks that no node has applied a quota alteration partially, and notes when each node's
+// quotas change.
 func (q *Quotas) Observe() {
 	if q == nil {
 		return
@@ -129,7 +130,7 @@ func describeQuota(e quota.Entity, v quota.Values) string {
 	return strings.Join(out, " ")
 }
 
-// saved is how much of a quota clients may save up, in seconds, as docs/quotas.md says.
+// saved is the burst allowance of a quota, in seconds (see docs/quotas.md).
 const saved = 10
 
 // debt is what clients have used under one quota. It is counted in seconds: the bytes, for example,
@@ -173,14 +174,14 @@ func (u *usage) spend(now time.Time, rate, seconds float64) {
 	}
 }
 
-// sighting says which quotas a process had at a time of its clock.
+// quotaObservation records which quotas a process had at a time of its clock.
 type sighting struct {
 	quotas *quota.Set
 	at     time.Time
 }
 
-// follow applies a process's new quotas to the least debts. The process may have had them since just
-// after the last sighting, so they count from then on.
+// follow applies a process's new quotas to the lower bounds of the debts. The process may have had them
+// since just after the last observation, so they count from then on.
 func (q *Quotas) follow(p *engine.Process) {
 	last, s := q.sighted[p], p.Core.Metadata().Image().Quotas
 	q.sighted[p] = sighting{s, p.Clock().Now()}
@@ -202,7 +203,7 @@ type usageOf struct {
 	of   quota.Entity
 }
 
-// Who is a client as quotas know it.
+// Who identifies a client for the purpose of quotas.
 type Who struct{ User, Client string }
 
 // limit returns the quota that holds for a client on a process, by the order in docs/quotas.md, and

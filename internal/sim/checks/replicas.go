@@ -80,7 +80,7 @@ func (w *Model) equalReplicas(t *metadata.Topic, p *metadata.Partition) bool {
 
 // wasRemoved returns whether a replica was removed from its Raft group while its node still holds
 // it. The node deletes it when the change of replicas ends, which never happens if the change waits
-// for a ruined node. Such a replica hears of no leader, and its records are old.
+// for an unrecoverable node. Such a replica hears of no leader, and its records are old.
 func (w *Model) wasRemoved(p *metadata.Partition, r metadata.Replica) bool {
 	if p.Change == nil || slices.Contains(p.Change.Target, r.ID) {
 		return false

@@ -11,7 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// The share group of a run, the topic for its dead letters, and the duration of its locks.
+// These are the share group of a run, its dead-letter topic, and its record lock duration.
 const (
 	ShareGroup  = "queue"
 	LetterTopic = "dlq.queue"

@@ -75,8 +75,8 @@ func (s *Shares) Unfinished() string {
 	return ""
 }
 
-// Check reads the logs in the end. Each record below the group's start must have been accepted, or
-// have a dead letter.
+// Check reads the logs at the end of a run. Each record below the group's start offset must have been
+// accepted, or have a dead-letter record.
 func (s *Shares) Check() {
 	s.Observe()
 	if !s.eachRecord(LetterTopic, 0, s.checkLetter) {

@@ -31,7 +31,7 @@ type Streams struct {
 	w       *Model
 	Members []*StreamsMember
 	Changed time.Time // when a member's epoch or tasks last changed
-	// Calm says that no member has left or lost its session since the group was at rest.
+	// Calm means that no member has left or lost its session since the group was stable.
 	Calm      bool
 	committed [StreamsTasks]*Tenure // the latest whose commit was answered
 }
@@ -102,7 +102,7 @@ func (s *Streams) Committing(t *Tenure) (succeeded func()) {
 	}
 }
 
-// Unrest says why the group is not at rest, or returns "".
+// WhyUnstable returns why the group is not stable, or "".
 func (s *Streams) Unrest() string {
 	var copies [StreamsTasks][Warmup + 1]int
 	for _, m := range s.Members {

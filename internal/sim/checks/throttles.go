@@ -252,7 +252,8 @@ func (b *budget) check(w *Model) {
 			most = 1.5*speed*float64(x.most) + float64(largest) + float64(len(flows))*(float64(x.most)+float64(largest))
 		}
 		if level > most {
-			w.Fail("node %d: its %s.replication.throttled.rate is %d, and at %v learners had been sent %.0f bytes more than that allows, where %.0f are tolerated", b.p.Node.ID, b.side,
+			w.Fail("node %d: its %s.replication.throttled.rate is %d, and at %v learners had been sent "+
+				"%.0f bytes more than that allows, where %.0f are tolerated", b.p.Node.ID, b.side,
 				x.rate, x.at.Sub(engine.Epoch), level, most)
 			return
 		}

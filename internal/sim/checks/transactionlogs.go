@@ -159,7 +159,7 @@ func (w *Model) CheckTransactions() {
 	w.Counts["transactions checked in the end"] += len(s.all)
 }
 
-// soundReplicas returns the replicas of a partition that can be read, with their nodes.
+// readableReplicas returns the replicas of a partition that can be read, with their nodes.
 func (w *Model) soundReplicas(m *metadata.Partition) (out []*partition.Partition, nodes []int32) {
 	for _, r := range m.Replicas {
 		if n := w.Nodes[r.Node-1]; !n.Ruined && !w.wasRemoved(m, r) {

@@ -66,7 +66,7 @@ type Transaction struct {
 	Batches []*TaggedBatch
 	// Offset is true once the tag is written as an offset of the group.
 	Offset bool
-	// mayCommit counts the requests to commit that have been carried out, or still may be.
+	// mayCommit counts the commit requests that have been executed, or still may be.
 	mayCommit int
 	outcome   outcome
 	shown     bool // a reader of committed records has got a part of it

@@ -12,10 +12,10 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 
-// admin is a client that makes the topics that stay.
+// admin is a client that creates the permanent topics, which exist for the whole run.
 type admin struct{ *Client }
 
-// transientTopics is the number of names of the topics that come and go. It is small, so that names
+// transientTopics is the number of names of the transient topics. It is small, so that names
 // are used again.
 const transientTopics = 3
 
@@ -175,7 +175,7 @@ func (c *Client) configure(name string, value int) (*kerr.Error, error) {
 	return code, nil
 }
 
-// topicAdmin creates, deletes and configures the topics that come and go. Several do so at the same
+// topicAdmin creates, deletes and configures the transient topics. Several do so at the same
 // time.
 type topicAdmin struct{ *Client }
 
@@ -258,7 +258,7 @@ func (d *recordDeleter) delete(to int64) {
 	}
 }
 
-// topicConfigs returns the configurations of a topic that stays.
+// topicConfigs returns the configurations of a permanent topic.
 func (w *Load) topicConfigs(i int) []string {
 	policy := w.Workload.Compacted[i]
 	if policy == "" {

@@ -31,7 +31,7 @@ func (c *Client) Unregister(node int32) (*kerr.Error, error) {
 	return typed(resp.(*kmsg.UnregisterBrokerResponse).ErrorCode), nil
 }
 
-// Drain asks any node to have another one emptied.
+// Drain asks any node to drain another one.
 func (c *Client) Drain(node int32) (refused *kerr.Error, err error) {
 	k := c.AnyNode()
 	if k == nil {
@@ -53,7 +53,7 @@ func (c *Client) Drain(node int32) (refused *kerr.Error, err error) {
 	return typed(resp.(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode), nil
 }
 
-// Quorum asks any node which nodes vote on the metadata, and which learn it.
+// Quorum asks any node for the voters and learners of the metadata quorum.
 func (c *Client) Quorum() (voters, learners []int32, err error) {
 	k := c.AnyNode()
 	if k == nil {

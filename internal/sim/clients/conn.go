@@ -110,7 +110,7 @@ func (c *Client) Dial(node int32) *Conn {
 }
 
 // dialAs connects to a listener of a node, with a certificate if as names one. On a SASL listener
-// the client has to log in.
+// the client has to authenticate.
 func (c *Client) dialAs(node int32, as auth.Connection) *Conn {
 	n := c.w.Nodes[node-1]
 	if !n.Up() || !n.Process.Registered {
@@ -322,7 +322,7 @@ func (k *Conn) Ask(req kmsg.Request, heard func(kmsg.Response)) (kmsg.Response, 
 	return k.askWithin(k.c.w.Workload.Patience, req, heard)
 }
 
-// askWithin is ask with its own timeout, for requests whose answers wait for other clients.
+// askWithin is Ask with its own timeout, for requests whose answers wait for other clients.
 func (k *Conn) askWithin(d time.Duration, req kmsg.Request, heard func(kmsg.Response)) (kmsg.Response, error) {
 	a := k.send(req, heard)
 	k.await(a, d)

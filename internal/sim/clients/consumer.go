@@ -122,7 +122,7 @@ func (c *consumer) checkFetched(rp *kmsg.FetchResponseTopicPartition, node int32
 		return
 	}
 	if w.Nodes[node-1].FlippedBits > 0 && !sound(rp.RecordBatches) {
-		// The node has not found this damage yet. Clients check fetched batches, and go to another
+		// The node has not found this corruption yet. Clients check fetched batches, and go to another
 		// node.
 		w.Counts["damaged batches refused by clients"]++
 		c.disconnect()
@@ -136,7 +136,8 @@ func (c *consumer) checkFetched(rp *kmsg.FetchResponseTopicPartition, node int32
 		end, ok = w.Model.CheckRecords(c.part, c.at, rp.RecordBatches, "a consumer")
 	}
 	if ok && end > last {
-		w.Fail("%s on node %d: a consumer got up to %d, the high watermark is %d, and the last stable offset %d", c.part, node, end, rp.HighWatermark, rp.LastStableOffset)
+		w.Fail("%s on node %d: a consumer got up to %d, the high watermark is %d, and the last stable offset %d",
+			c.part, node, end, rp.HighWatermark, rp.LastStableOffset)
 	}
 	w.Counts["fetches with records"]++
 	c.part.ReadEnd = max(c.part.ReadEnd, end)
@@ -161,7 +162,7 @@ func abortedOf(rp *kmsg.FetchResponseTopicPartition) (list []checks.AbortedTrans
 	return list
 }
 
-// sound returns whether batches have correct checksums.
+// checksumsValid returns whether batches have correct checksums.
 func sound(raw []byte) bool {
 	for len(raw) > 0 {
 		h, err := record.ParseHeader(raw)

@@ -14,13 +14,13 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// guard is an administrator that closes the cluster while it is in use, and then gives permissions
-// to guests and takes them away. All other clients are anonymous. They may do everything before,
-// and have ACLs that allow it after.
+// aclAdmin is an administrator that enables authorization while the cluster is in use, and then grants
+// and revokes the permissions of guests. All other clients are anonymous. They may do everything
+// before, and have ACLs that allow it afterwards.
 type guard struct {
 	*Client
 	conn *Conn
-	// stubborn: it does not stop when the load ends.
+	// stubborn means that it does not stop when the load ends.
 	stubborn bool
 }
 
@@ -66,16 +66,20 @@ func (w *Load) pickUser(i int) *checks.User {
 	return nil
 }
 
-// enforce closes the cluster. An attempt that was not answered may still be carried out later, so
-// none of the steps undoes another: the anonymous clients are super users until they have ACLs.
+// enforce enables authorization. An attempt without a response may still be executed later, so none of
+// the steps undoes another: the anonymous clients are super users until they have ACLs.
 func (g *guard) enforce() {
 	w := g.w
 	g.stubborn = true
 	defer func() { g.stubborn = false }()
 	var everything []auth.ACL
-	for kind, name := range map[auth.ResourceType]string{auth.Topic: auth.Wildcard, auth.Group: auth.Wildcard, auth.TransactionalID: auth.Wildcard, auth.Cluster: auth.ClusterName} {
+	for kind, name := range map[auth.ResourceType]string{
+		auth.Topic: auth.Wildcard, auth.Group: auth.Wildcard, auth.TransactionalID: auth.Wildcard,
+		auth.Cluster: auth.ClusterName,
+	} {
 		everything = append(everything, auth.ACL{
-			Resource: auth.Resource{Type: kind, Name: name, Pattern: auth.Literal}, Principal: auth.Anonymous, Host: auth.Wildcard, Operation: auth.All, Permission: auth.Allow,
+			Resource: auth.Resource{Type: kind, Name: name, Pattern: auth.Literal}, Principal: auth.Anonymous,
+			Host: auth.Wildcard, Operation: auth.All, Permission: auth.Allow,
 		})
 	}
 	slices.SortFunc(everything, auth.ACL.Compare) // maps have no order
@@ -102,7 +106,7 @@ func (w *Load) allEnforce() bool {
 	})
 }
 
-// invite adds a user, and a client that is this user. Some users log in with a password, and can be
+// invite adds a user, and a client that is this user. Some users authenticate with a password, and can be
 // deleted.
 func (g *guard) invite() {
 	w := g.w
@@ -162,8 +166,8 @@ func (g *guard) flip(s *checks.Switch, ask func(on bool) kmsg.Request) bool {
 	return ok
 }
 
-// insist sends a request until it is done, and returns how often. acknowledged, if it is not nil,
-// is called when the server says so. ok is false if the run ends before.
+// insist retries a request until it succeeds, and returns the number of attempts. acknowledged, if it
+// is not nil, is called when the server reports success. ok is false if the run ends first.
 func (g *guard) insist(req kmsg.Request, acknowledged func()) (attempts int, ok bool) {
 	w := g.w
 	for !w.Ending || g.stubborn {
@@ -259,7 +263,8 @@ func aclRequest(create bool, acls ...auth.ACL) kmsg.Request {
 		for _, a := range acls {
 			f := kmsg.NewDeleteACLsRequestFilter()
 			principal := string(a.Principal)
-			f.ResourceType, f.ResourceName, f.ResourcePatternType = kmsg.ACLResourceType(a.Resource.Type), &a.Resource.Name, kmsg.ACLResourcePatternType(a.Resource.Pattern)
+			f.ResourceType, f.ResourceName, f.ResourcePatternType = kmsg.ACLResourceType(a.Resource.Type),
+				&a.Resource.Name, kmsg.ACLResourcePatternType(a.Resource.Pattern)
 			f.Principal, f.Host, f.Operation, f.PermissionType = &principal, &a.Host, kmsg.ACLOperation(a.Operation), kmsg.ACLPermissionType(a.Permission)
 			req.Filters = append(req.Filters, f)
 		}
@@ -269,7 +274,8 @@ func aclRequest(create bool, acls ...auth.ACL) kmsg.Request {
 	req.SetVersion(3)
 	for _, a := range acls {
 		c := kmsg.NewCreateACLsRequestCreation()
-		c.ResourceType, c.ResourceName, c.ResourcePatternType = kmsg.ACLResourceType(a.Resource.Type), a.Resource.Name, kmsg.ACLResourcePatternType(a.Resource.Pattern)
+		c.ResourceType, c.ResourceName, c.ResourcePatternType = kmsg.ACLResourceType(a.Resource.Type),
+			a.Resource.Name, kmsg.ACLResourcePatternType(a.Resource.Pattern)
 		c.Principal, c.Host, c.Operation, c.PermissionType = string(a.Principal), a.Host, kmsg.ACLOperation(a.Operation), kmsg.ACLPermissionType(a.Permission)
 		req.Creations = append(req.Creations, c)
 	}

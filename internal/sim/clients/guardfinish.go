@@ -13,8 +13,8 @@ import (
 // lost answer alone takes a client's whole timeout.
 const rulesWithin = 4 * checks.WritableWithin
 
-// FinishAccess gives permissions and takes them away while nothing is wrong with the cluster. A
-// change must count on every node from its answer on, also on connections that were used before.
+// FinishAccess grants and revokes permissions while the cluster has no faults. A change must be in
+// force on every node as soon as it is acknowledged, also on existing connections.
 func (w *Load) FinishAccess() {
 	if w.Access == nil || w.Failed != nil {
 		return
@@ -45,7 +45,8 @@ func (v *visitor) run() {
 	w, u := v.w, v.user
 	rule := func(p auth.Permission, name string, pattern auth.Pattern) *checks.Rule {
 		r := &checks.Rule{ACL: auth.ACL{
-			Resource: auth.Resource{Type: auth.Topic, Name: name, Pattern: pattern}, Principal: auth.User(u.Name), Host: auth.Wildcard, Operation: auth.All, Permission: p,
+			Resource: auth.Resource{Type: auth.Topic, Name: name, Pattern: pattern}, Principal: auth.User(u.Name),
+			Host: auth.Wildcard, Operation: auth.All, Permission: p,
 		}}
 		u.Rules = append(u.Rules, r)
 		return r
@@ -74,7 +75,7 @@ func (v *visitor) run() {
 	w.Counts["permissions changed at rest"]++
 }
 
-// connect connects to every node, directly and in one-address mode.
+// connect connects to every node, directly and in proxy mode.
 func (v *visitor) connect() {
 	for _, n := range v.w.Members {
 		for _, tunnel := range []bool{false, true} {

@@ -17,11 +17,11 @@ type guest struct {
 	*Client
 	user   *checks.User
 	conn   *Conn
-	tunnel bool // the connection is in one-address mode
+	tunnel bool // the connection is in proxy mode
 	writes checks.Sender
 }
 
-// Tunnel is the name of a listener in one-address mode.
+// Tunnel is the name of a listener in proxy mode.
 const Tunnel = "TUNNEL"
 
 // guestGroup is the group whose offsets guests ask for.

@@ -16,8 +16,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// JobLoad has a producer of jobs with few keys, some of them for later, and the workers of a share group
-// that gets them by key and time.
+// JobLoad has a producer of jobs with few keys, some of them delayed, and the workers of a share group
+// with per-key ordering and delayed delivery.
 type JobLoad struct {
 	*checks.Jobs
 	w        *Load
@@ -75,7 +75,7 @@ func (l *JobLoad) prepare(c *Client) {
 	}
 }
 
-// dialJobs connects to the leader of the jobs, or to any node behind one address. It may return nil.
+// dialJobs connects to the leader of the jobs, or to any node behind a single endpoint. It may return nil.
 func (c *Client) dialJobs() *Conn {
 	if leader := c.findLeader(jobsPartition); leader > 0 {
 		return c.Dial(leader)

@@ -10,7 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 
-// keeper uses a group without being a member. It commits and fetches offsets, deletes offsets or
+// offsetClient uses a group without being a member. It commits and fetches offsets, deletes offsets or
 // the group, and sometimes waits until they have expired. Sometimes it tries to delete a group that
 // has members, or its offsets.
 type keeper struct {

@@ -16,8 +16,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 
-// logIn logs a user in by SCRAM-SHA-256 (RFC 5802). refused is true if the server has understood
-// the client and turned it away.
+// logIn authenticates a user with SCRAM-SHA-256 (RFC 5802). refused is true if the server has
+// understood the client and rejected it.
 func (k *Conn) logIn(u *checks.User) (refused bool, err error) {
 	hello := kmsg.NewPtrSASLHandshakeRequest()
 	hello.SetVersion(1)
@@ -69,7 +69,7 @@ func (k *Conn) token(message string) (string, error) {
 	return string(r.SASLAuthBytes), nil
 }
 
-// loginStep sends a request before the client has logged in, and waits for the answer.
+// loginStep sends a request before the client has authenticated, and waits for the answer.
 func (k *Conn) loginStep(req kmsg.Request) (kmsg.Response, error) {
 	w := k.c.w
 	if k.broken {
@@ -104,7 +104,7 @@ func (k *Conn) loginStep(req kmsg.Request) (kmsg.Response, error) {
 	return a.resp, a.err
 }
 
-// loggedIn takes the answer to a request of a login, without its correlation id.
+// loggedIn handles the response to an authentication request, without its correlation id.
 func (k *Conn) loggedIn(a *answer, body []byte) {
 	if k.broken {
 		return

@@ -186,7 +186,7 @@ func (n *Numbered) Open() (open []string) {
 	return open
 }
 
-// Judge returns the rules that were broken, and how many records were acknowledged.
+// Violations returns the rules that were broken, and how many records were acknowledged.
 func (n *Numbered) Judge() (broken []string, acknowledged int) {
 	for _, got := range n.readings {
 		broken = append(broken, n.ledger.Judge(got, n.deleted)...)

@@ -120,7 +120,8 @@ func (p *poller) poll() bool {
 	}
 	switch {
 	case !left && n < int(least) && early && calm:
-		w.Fail("node %d answers a fetch after %v of %v with %d bytes of at least %d, and there are no more records: a client would ask again at once, in a loop", k.p.Node.ID, took, wait, n, least)
+		w.Fail("node %d answers a fetch after %v of %v with %d bytes of at least %d, and there are no more records: "+
+			"a client would ask again at once, in a loop", k.p.Node.ID, took, wait, n, least)
 	case owed && took >= late && calm:
 		w.Fail("node %d waits %v with %d bytes of at least %d, although there were more records", k.p.Node.ID, took, n, least)
 	}

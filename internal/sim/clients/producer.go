@@ -225,7 +225,7 @@ func (p *producer) send(b *checks.Batch) {
 	p.inFlight = append(p.inFlight, &attempt{b: b, a: p.w.sendBatch(p.conn, b, nil), at: p.w.Clock.Now()})
 }
 
-// sendBatch sends a batch, and notes the outcome. judge, if it is not nil, is given the answer
+// sendBatch sends a batch, and notes the outcome. checkCode, if it is not nil, is given the answer
 // first.
 func (w *Load) sendBatch(k *Conn, b *checks.Batch, judge func(code int16)) *answer {
 	part := b.Partition()

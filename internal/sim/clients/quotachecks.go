@@ -17,7 +17,7 @@ import (
 // those clients to wait that have used one up, for exactly as long as it takes, and must not read
 // their connections before.
 
-// anonymous is the user of clients that do not log in.
+// anonymous is the user of clients that do not authenticate.
 var anonymous = strings.TrimPrefix(string(auth.Anonymous), "User:")
 
 // muting is until when the server does not read a connection because of a quota, by the clock of
@@ -79,7 +79,8 @@ func (k *Conn) awaitQuota() bool {
 	case now.Before(k.muted.least.Add(-ms)):
 		w.Fail("node %d reads a request of user %q with client id %q %v before the client may have more", k.p.Node.ID, k.user, k.clientID, k.muted.least.Sub(now))
 	case held > 0 && now.After(k.muted.most.Add(late)) && calm && k.p.Delays == delays:
-		w.Fail("node %d does not read a request of user %q with client id %q for %v, and the client had to wait for %v", k.p.Node.ID, k.user, k.clientID, held, k.muted.most.Sub(before))
+		w.Fail("node %d does not read a request of user %q with client id %q for %v, and the client had to wait for %v",
+			k.p.Node.ID, k.user, k.clientID, held, k.muted.most.Sub(before))
 	case held > 0:
 		k.muted.held++
 		w.Counts["requests delayed by quotas"]++
@@ -163,7 +164,8 @@ func (k *Conn) checkThrottle(req kmsg.Request, resp kmsg.Response, b *throttling
 	case told > most+ms:
 		w.Fail("node %d tells user %q with client id %q to wait for %v after %T, and its quotas are used up for %v", k.p.Node.ID, k.user, k.clientID, told, req, most)
 	case told < least-ms:
-		w.Fail("node %d tells user %q with client id %q to wait for %v after %T, and its quotas are used up for %v", k.p.Node.ID, k.user, k.clientID, told, req, least)
+		w.Fail("node %d tells user %q with client id %q to wait for %v after %T, and its quotas are used up for %v",
+			k.p.Node.ID, k.user, k.clientID, told, req, least)
 	case told > 0:
 		w.Counts["clients told to wait"]++
 	}

@@ -147,8 +147,8 @@ func (t *quotaAdmin) atRest(part *checks.Partition) {
 		s.connect(n.ID)
 		visitors = append(visitors, s)
 	}
-	// visit has the visitors write until they are told to wait, or so often. A visitor that was
-	// told to wait has to wait before.
+	// visit has the visitors produce until they are throttled, at most the given number of times. A
+	// visitor that was throttled earlier waits first.
 	visit := func(limited bool) {
 		for _, s := range visitors {
 			if s.conn == nil {

@@ -80,7 +80,7 @@ func (t *quotaAdmin) run() {
 			some = append(some, w.Quotas.Entities[i])
 			values = append(values, t.draw(w.Quotas.Entities[i].Broad))
 		}
-		_ = t.alter(some, values) // its fate is noted
+		_ = t.alter(some, values) // its outcome is noted
 		t.Sleep(t.Between(20*ms, 500*ms))
 	}
 	t.hangUp()

@@ -48,7 +48,8 @@ func (l *SchemaLoad) Finish() {
 	}
 }
 
-// ask asks any node. ok is false if it has not answered in time. No request deserves a refusal.
+// ask sends a request to any node. ok is false if the node has not responded in time. All requests are
+// valid, so none may be rejected.
 func (l *SchemaLoad) ask(c *Client, req registry.Request) (v catalog.Version, ok bool) {
 	const patience = 2 * time.Second
 	n := engine.Pick(c.Rand, l.w.Members...)

@@ -14,8 +14,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// ShareLoad is a share group whose members work off the last topic that stays and the topic of the
-// transactions, and an administrator of other share groups in the same partitions.
+// ShareLoad is a share group whose members consume the last permanent topic and the transactional
+// topic, and an administrator of other share groups in the same partitions.
 type ShareLoad struct {
 	*checks.Shares
 	w       *Load
@@ -58,8 +58,8 @@ func (c *Client) askCoordinator(k *coordinatorConn, req kmsg.Request) kmsg.Respo
 	return resp
 }
 
-// prepare configures the group, and waits until the running nodes know that. The topic for dead
-// letters may come later than the first of them.
+// prepare configures the group, and waits until the running nodes know the configs. The dead-letter
+// topic may be created only after the first dead-letter record is due.
 func (l *ShareLoad) prepare(c *Client) {
 	w := l.w
 	w.NewClient(func(c *Client) {
@@ -112,7 +112,8 @@ func (l *ShareLoad) administer(c *Client, group string) {
 		c.Sleep(c.Between(0, time.Second))
 		k.hangUp()
 		resp, ok := c.askCoordinator(k, &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{
-			{GroupID: group, Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{{Topic: l.topics[0], Partitions: []int32{0}}}}}}).(*kmsg.DescribeShareGroupOffsetsResponse)
+			{GroupID: group, Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{{Topic: l.topics[0],
+				Partitions: []int32{0}}}}}}).(*kmsg.DescribeShareGroupOffsetsResponse)
 		if !ok || resp.Groups[0].ErrorCode != 0 {
 			continue
 		}

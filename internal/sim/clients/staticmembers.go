@@ -4,7 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Static members of the classic protocol (KIP-345) keep their place by their group.instance.id. A
+// Static members of the classic protocol (KIP-345) keep their membership by their group.instance.id. A
 // member that comes back within its session has the same assignment, in the same generation. A
 // client that still uses its former member id is fenced.
 

@@ -62,7 +62,7 @@ func (l *StreamsLoad) start(name string) *streamsThread {
 	return m
 }
 
-// Finish waits until the group is at rest, adds a process, and waits again.
+// Finish waits until the group is stable, adds a process, and waits again.
 func (l *StreamsLoad) Finish() {
 	w, within := l.w, l.w.Bound(3*checks.WritableWithin)
 	rest := func(quiet time.Duration) {
@@ -134,7 +134,10 @@ func (m *streamsThread) leave(keepPlace bool) {
 }
 
 func (m *streamsThread) request() *kmsg.StreamsGroupHeartbeatRequest {
-	req := &kmsg.StreamsGroupHeartbeatRequest{Version: 1, Group: checks.StreamsGroup, MemberID: m.ID, MemberEpoch: m.Epoch, InstanceID: m.instance, RebalanceTimeoutMillis: -1}
+	req := &kmsg.StreamsGroupHeartbeatRequest{
+		Version: 1, Group: checks.StreamsGroup, MemberID: m.ID, MemberEpoch: m.Epoch, InstanceID: m.instance,
+		RebalanceTimeoutMillis: -1,
+	}
 	if m.Epoch == 0 {
 		req.Topology, req.ProcessID, req.RebalanceTimeoutMillis = &m.l.topology, &m.Process, 300_000
 	}

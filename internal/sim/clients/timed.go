@@ -17,7 +17,7 @@ import (
 // TimedTopic is the topic of timed clients.
 const TimedTopic = "timed"
 
-// Timed clients are as patient as real ones at their defaults.
+// Timed clients use the default timeouts of real clients.
 const (
 	timedPatience = 30 * time.Second
 	timedBackoff  = 100 * ms
@@ -41,8 +41,8 @@ type TimedLoad struct {
 	Over bool
 }
 
-// StartTimed starts the clients of each partition of TimedTopic, and of groups, transactions and the
-// controller. A second set has only one address, behind which the node front is.
+// StartTimed starts clients for each partition of TimedTopic, and for groups, transactions and the
+// controller. A second set uses a single endpoint, which leads to the node front.
 func (w *Load) StartTimed(partitions, front int32) *TimedLoad {
 	l := &TimedLoad{}
 	start := func(name string, every time.Duration, task func(*timedClient)) {
@@ -184,9 +184,10 @@ func (t *timedClient) write(partition int32, b *record.Builder, transaction *str
 	if err != nil {
 		t.w.Fail("building a batch: %v", err)
 	}
-	write := &kmsg.ProduceRequest{Version: 9, TransactionID: transaction, Acks: -1, TimeoutMillis: int32(timedPatience.Milliseconds()), Topics: []kmsg.ProduceRequestTopic{
-		{Topic: TimedTopic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: batch}}},
-	}}
+	write := &kmsg.ProduceRequest{Version: 9, TransactionID: transaction, Acks: -1,
+		TimeoutMillis: int32(timedPatience.Milliseconds()), Topics: []kmsg.ProduceRequestTopic{
+			{Topic: TimedTopic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: batch}}},
+		}}
 	return persist(t, t.leaderOf(partition), write, func(r *kmsg.ProduceResponse) int16 { return produced(r).ErrorCode })
 }
 

@@ -286,7 +286,8 @@ func (p *txnProducer) checkFenced(by string) {
 	w.Counts["transactional producers fenced"]++
 	clocks := w.Counts[engine.FaultPrefix+"clock jump"] + w.Counts[engine.FaultPrefix+"clock drift"]
 	if open := w.Clock.Now().Sub(p.began); !p.former && p.pending == 0 && clocks == 0 && open < p.timeout && !p.id.Replaced(p.identity) {
-		w.Fail("%s: %s fences its producer %+v, which nobody has replaced, %v after it has begun a transaction that has %v", p.id.Name, by, p.identity, open, p.timeout)
+		w.Fail("%s: %s fences its producer %+v, which nobody has replaced, %v after it has begun a transaction that has %v",
+			p.id.Name, by, p.identity, open, p.timeout)
 	}
 }
 

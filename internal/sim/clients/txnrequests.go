@@ -11,7 +11,7 @@ import (
 
 // This file has the requests of transactional producers, and their handling of the answers.
 
-// verdict is a producer's interpretation of an answer.
+// responseClass is a producer's interpretation of a response.
 type verdict int
 
 const (
@@ -22,7 +22,7 @@ const (
 	fenced             // the producer must end
 )
 
-// judge returns a producer's verdict on an answer. It does as Kafka's clients do.
+// classify interprets a response as Kafka's producers do.
 func (p *txnProducer) judge(what string, code int16, err error) verdict {
 	k := typed(code)
 	switch {
@@ -51,7 +51,7 @@ func (p *txnProducer) judge(what string, code int16, err error) verdict {
 	return fenced
 }
 
-// persist repeats a request until there is an answer that is not to try again.
+// persist repeats a request until it gets a response that is not retriable.
 func (p *txnProducer) persist(ask func() verdict) verdict {
 	for {
 		if v := ask(); v != unanswered && v != retriable {
@@ -107,7 +107,10 @@ func (c *Client) connectCoordinator(kind int8, key string) (found *Conn) {
 
 // ask sends a request to a coordinator. heard, if it is not nil, is called when the coordinator
 // answers, even if the answer is lost.
-func (p *txnProducer) ask(c *coordinatorConn, what string, req kmsg.Request, code func(kmsg.Response) int16, heard func(kmsg.Response, *kerr.Error)) (kmsg.Response, verdict) {
+func (p *txnProducer) ask(
+	c *coordinatorConn, what string, req kmsg.Request, code func(kmsg.Response) int16,
+	heard func(kmsg.Response, *kerr.Error),
+) (kmsg.Response, verdict) {
 	if c.Conn == nil || c.broken {
 		if c.Conn = p.connectCoordinator(c.kind, c.key); c.Conn == nil {
 			return nil, retriable
@@ -321,7 +324,7 @@ func (c *Client) connectLeader(part *checks.Partition) (k *Conn) {
 }
 
 // send sends batches without waiting for the answers in between. It returns those that are still to
-// be stored, and the verdict on the answer to the first of them.
+// be stored, and the class of the response to the first of them.
 func (p *txnProducer) send(r *txnRoute, batches []*checks.TaggedBatch) (left []*checks.TaggedBatch, v verdict) {
 	n := len(batches)
 	if !p.version2 && !r.known {

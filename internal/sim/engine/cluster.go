@@ -46,7 +46,7 @@ type Config struct {
 	Marks bool
 	// Store is the cluster's bucket, and ForeignStore that of --restore-from. Both may be nil.
 	Store, ForeignStore *Store
-	// Successor gives the cluster another id than the usual one.
+	// Successor gives the cluster an id other than the default one.
 	Successor bool
 	// Configure completes the configuration of a node, Tune the values that a server does not let
 	// its users configure.
@@ -256,7 +256,7 @@ func (w *Cluster) Heal() {
 	}
 }
 
-// SetStanding makes a node something else to the cluster.
+// SetStanding changes a node's membership state.
 func (w *Cluster) SetStanding(n *Node, s Standing) {
 	n.Standing = s
 	w.Members = slices.DeleteFunc(slices.Clone(w.Nodes), func(n *Node) bool { return n.Standing != Member })
@@ -288,12 +288,12 @@ func (w *Cluster) BitsFlipped() bool {
 	return slices.ContainsFunc(w.Nodes, func(n *Node) bool { return n.FlippedBits > 0 })
 }
 
-// AnyRuined says whether any member has been ended by damage to its disk.
+// AnyUnrecoverable reports whether any member has stopped permanently because of disk corruption.
 func (w *Cluster) AnyRuined() bool {
 	return slices.ContainsFunc(w.Members, func(n *Node) bool { return n.Ruined })
 }
 
-// IntactNode returns the first member that damage has not ended.
+// IntactNode returns the first member that disk corruption has not stopped.
 func (w *Cluster) IntactNode() *Node {
 	return w.Members[slices.IndexFunc(w.Members, func(n *Node) bool { return !n.Ruined })]
 }

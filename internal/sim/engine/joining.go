@@ -104,8 +104,8 @@ func (n *Node) newUUID() io.Reader {
 	return bytes.NewReader([]byte{2, byte(n.ID), byte(n.disks), 15: 0})
 }
 
-// joining says whether a process with another disk than the node's first has no place yet. It
-// accepts no connection then (transport.Config.Joining).
+// joining reports whether a process runs on a replacement disk that the cluster has not admitted yet.
+// It accepts no connections then (transport.Config.Joining).
 func (p *Process) joining() bool { return p.Core == nil && p.Node.disks > 1 }
 
 // retires says whether the metadata of the process call the directory of a peer retired

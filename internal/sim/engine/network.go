@@ -177,7 +177,7 @@ func (n *Network) started(p *Process) {
 	}
 }
 
-// accepts has the other nodes connect to a process that has got its place in the cluster.
+// accepts has the other nodes connect to a process that the cluster has admitted.
 func (n *Network) accepts(p *Process) {
 	for _, o := range n.w.Nodes {
 		if o != p.Node {
@@ -469,7 +469,7 @@ func (p *Process) tellCore(tell func(*nodepkg.Core)) {
 const callTimeout = 30 * time.Second
 
 // Call implements node.Peers. As with gRPC, the node that is called knows the caller's deadline,
-// and hears that the caller has given up if the link is sound.
+// and hears that the caller has given up if the link is healthy.
 func (p *Process) Call(ctx context.Context, to int32, method uint16, body []byte) ([]byte, error) {
 	request, from := bytes.Clone(body), p.Node.ID
 	left := callTimeout

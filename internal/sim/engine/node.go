@@ -37,7 +37,7 @@ type Node struct {
 	SyncFault   *vfs.Injected
 	Full        bool // its disk has little free space, or none
 	FlippedBits int  // bits that have changed on its disk
-	Ruined      bool // it has stopped because of damage to its disk, and stays down
+	Ruined      bool // it has stopped because of disk corruption, and stays down
 	Standing    Standing
 	Leaving     bool // its replicas are being moved away
 	Off         bool // its operator has stopped it, and it stays down
@@ -46,7 +46,7 @@ type Node struct {
 	Refused     int  // how often the cluster has refused it
 }
 
-// Standing is a node's relation to the cluster.
+// Standing is a node's membership state.
 type Standing int
 
 const (
@@ -92,7 +92,7 @@ type Process struct {
 	cutKeep vfs.PowerCut
 }
 
-// Life names a process: the Boot-th on a node.
+// Life identifies a process by its node and its boot count.
 type Life struct {
 	Node int32
 	Boot int
@@ -255,7 +255,8 @@ func (p *Process) endIfFatal() {
 	p.Node.exit(w.between(10*time.Millisecond, time.Second))
 }
 
-// ruin stops a node for good, because it has found damage to its disk that it can't repair.
+// markUnrecoverable stops a node permanently, because it has found disk corruption that it can't
+// repair.
 func (n *Node) ruin(why error) {
 	n.w.Log("node %d stops: its disk is damaged: %v", n.ID, why)
 	n.w.Counts["nodes stopped by damage"]++
@@ -308,7 +309,7 @@ func (n *Node) Kill() {
 // PowerCut lets the machine's power fail between two steps.
 func (n *Node) PowerCut() { n.PowerCutWith(vfs.RandomCut(n.w.Rand.Uint64())) }
 
-// PowerCutWith is powerCut, where keep decides which unsynced writes survive.
+// PowerCutWith is PowerCut, where keep decides which unsynced writes survive.
 func (n *Node) PowerCutWith(keep vfs.PowerCut) {
 	n.endProcess()
 	rep := n.FS.CrashWith(keep)

@@ -44,7 +44,8 @@ func (p *Process) open() error {
 	p.identity = identity
 	p.log, err = wal.Open(wal.Options{
 		FS: p.fs, Dir: dataDir + "/wal", Clock: clk, Logger: logger, FileBytes: w.Config.WALFileBytes, Tag: 1 + uint64(n.ID),
-		MaxBytes: 4 * w.Config.WALFileBytes, CacheBytes: w.Config.WALCacheBytes, ExtentBytes: w.Config.WALExtentBytes, Limits: w.Config.WALLimits, Checksum: record.Checksum, OnFatal: fatal,
+		MaxBytes: 4 * w.Config.WALFileBytes, CacheBytes: w.Config.WALCacheBytes, ExtentBytes: w.Config.WALExtentBytes,
+		Limits: w.Config.WALLimits, Checksum: record.Checksum, OnFatal: fatal,
 		OnPinned: func(group, index uint64) {
 			if p.Core != nil {
 				p.Core.Pinned(group, index)
@@ -123,7 +124,7 @@ func (p *Process) tuning() *nodepkg.Tuning {
 	return t
 }
 
-// fenced is called when a replica is fenced. Only damage to the disk may be the reason.
+// fenced is called when a replica is fenced. Disk corruption is the only valid reason.
 func (p *Process) fenced(r *multiraft.Replica, err error) {
 	w := p.Node.w
 	switch {

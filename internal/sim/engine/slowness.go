@@ -13,8 +13,8 @@ type Slowness struct {
 	// is delayed beyond Until.
 	Sync, Write time.Duration
 	Until       time.Time
-	// DiskBytes is the traffic in a second that the process reports beside its log's. It stands for a
-	// hot partition, whose real traffic would make the run too long.
+	// DiskBytes is the disk throughput, in bytes per second, that the process reports in addition to its
+	// log's. It stands for a hot partition, whose real traffic would make the run too long.
 	DiskBytes uint64
 }
 
@@ -39,8 +39,8 @@ func (p *Process) usage() health.Usage {
 // PacketLoss is a loss of packets as TCP shows it: no message is lost, but it waits with all later ones
 // of its stream. The zero value changes nothing.
 type PacketLoss struct {
-	// Chance is that of each attempt to send a message. A message of more than Largest bytes never
-	// passes, unless Largest is 0. All that ends at Until.
+	// Chance is the probability that an attempt to send a message fails. A message of more than Largest
+	// bytes never passes, unless Largest is 0. The loss ends at Until.
 	Chance  float64
 	Largest int
 	Until   time.Time

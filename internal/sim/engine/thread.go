@@ -12,7 +12,7 @@ type Thread struct {
 	task    *task
 	Rand    *rand.Rand // of its own
 	woken   bool
-	// parked: it waits, and may be queued.
+	// parked means that the thread is waiting, and may be queued.
 	parked bool
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// This file changes which nodes the cluster has: a disk is emptied and its node replaced, a node
+// This file changes the cluster's membership: a disk is emptied and its node replaced, a node
 // joins, a node is drained and removed. Such a change takes seconds, and an operator carries it out
 // (operator.go). The changes have a plan of their own, since only one of them can be under way.
 //
@@ -51,7 +51,7 @@ func PlanChanges(r *rand.Rand, chaos time.Duration) (plan []Event) {
 	}
 }
 
-// change is a change of which nodes the cluster has.
+// change is a change of the cluster's membership.
 type change struct {
 	kind     string
 	old, new *engine.Node // the nodes that leave and join, nil if there is none
@@ -86,7 +86,7 @@ func (w *Nemesis) mayHoldReplicas() (out []*engine.Node) {
 
 func (w *Nemesis) mayAdd() bool { return len(w.Nodes) < len(w.Founders)+maxJoining }
 
-// wipeDisk empties the disk of a node, preferably of a ruined one. The node returns under its old
+// wipeDisk empties the disk of a node, preferably of an unrecoverable one. The node returns under its old
 // id, which needs the newest protocol, or is replaced.
 func wipeDisk(w *Nemesis, r *rand.Rand) bool {
 	img := w.LatestImage()

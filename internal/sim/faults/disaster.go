@@ -30,7 +30,7 @@ type Disaster struct {
 	parts   []record.TopicPartition
 }
 
-// Play runs the whole story on a cluster that has booted.
+// Play runs the whole scenario on a cluster that has booted.
 func (d *Disaster) Play() {
 	d.factors = map[string]int{"wide": 3, "other": 1 + d.Rand.IntN(len(d.Nodes))}
 	d.await("the nodes serve", func() bool { return allServe(d.Nodes) })
@@ -211,8 +211,8 @@ func (d *Disaster) interrupt(survivors []*engine.Node) {
 	}
 }
 
-// elect orders unclean elections until all partitions have leaders. An order would give up a node
-// that is down, so the power fails only between two of them.
+// elect requests unclean leader elections until all partitions have leaders. A request would give up a
+// node that is down, so the power fails only between requests.
 func (d *Disaster) elect(survivors []*engine.Node) {
 	for tries, ok := 0, false; !ok && d.await("the survivors serve", func() bool { return allServe(survivors) }); tries++ {
 		if d.Run(time.Second, nil); tries > 50 {

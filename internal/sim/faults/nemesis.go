@@ -24,16 +24,17 @@ const ms = time.Millisecond
 type Nemesis struct {
 	*clients.Load
 	Plan []Event
-	// Only are the faults of the plan that happen, by their place in it; nil for all.
+	// Only has the indexes of the planned faults that are injected. If it is nil, all are.
 	Only map[int]bool
 	// Storm lets the power fail again and again. It is nil if faults happen at the times of the
 	// plan.
 	Storm *Storm
-	// Change is the last change of which nodes the cluster has, nil before the first.
+	// Change is the last change of the cluster's membership, nil before the first.
 	Change *change
 }
 
-// NewNemesis causes those faults of a plan that only names, or all if it is nil.
+// NewNemesis returns a Nemesis that injects the planned faults listed in only, or all of them if only
+// is nil.
 func NewNemesis(l *clients.Load, plan []Event, only []int) *Nemesis {
 	w := &Nemesis{Load: l, Plan: plan}
 	if only != nil {
@@ -449,7 +450,7 @@ func fullDisk(w *Nemesis, r *rand.Rand) bool {
 }
 
 // flipBits changes bits on the disk of a node, or removes files of its segments. It is the same
-// node in the whole run, so that a majority of the disks is always sound.
+// node in the whole run, so that a majority of the disks is always intact.
 func flipBits(w *Nemesis, r *rand.Rand) bool {
 	if w.Workload.Replication < 3 {
 		return false

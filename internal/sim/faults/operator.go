@@ -13,7 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// operator simulates a person changing which nodes the cluster has, as the manual describes. It
+// operator simulates a person changing the cluster's membership, as the manual describes. It
 // starts and stops processes, and asks the cluster for everything else, again and again while there
 // are faults.
 type operator struct {
@@ -208,7 +208,7 @@ func (o *operator) remove(n *engine.Node) {
 	}
 }
 
-// drainByItself has the cluster empty a node, and waits until it has. It returns early if the
+// drainByItself has the cluster drain a node, and waits until it has. It returns early if the
 // cluster refuses that, because the others can't take everything.
 func (o *operator) drainByItself(n *engine.Node) {
 	o.ch.doing = "a node is to be drained"
@@ -257,7 +257,8 @@ func (o *operator) evacuate(n *engine.Node) {
 				return
 			}
 			if n.Standing == engine.Member && n.Off {
-				// It has been given a replica after it was stopped, and only it can hand that over.
+				// The node was assigned a replica after it was stopped, and that replica can't be reassigned
+				// without it.
 				n.Off = false
 				n.Boot(-1, vfs.LoseUnsynced())
 			}
@@ -318,7 +319,7 @@ func (o *operator) unregistered(n *engine.Node) bool {
 // retired is how DescribeQuorum names a member whose data directory is not registered any more.
 const retired = -1
 
-// outOfTheQuorum returns whether a node neither votes on the metadata nor learns it.
+// outOfTheQuorum returns whether a node is neither a voter nor a learner of the metadata quorum.
 func (o *operator) outOfTheQuorum(node int32) bool {
 	o.ch.doing = "a removed node's vote on the metadata is to be another's"
 	voters, learners, err := o.Quorum()

@@ -76,7 +76,7 @@ const momentWithin = 500 * ms
 // and waits until more has been acknowledged.
 type Storm struct {
 	w    *Nemesis
-	next int // place in the plan
+	next int // index in the plan
 	// armed is the next power cut, nil if there is none.
 	armed *fault
 	rand  *rand.Rand // draws the details of this power cut
@@ -312,7 +312,7 @@ func (s *Storm) readFromLeader(p *checks.Partition) bool {
 	return false
 }
 
-// check reads the log of a leader completely. It must be sound and without gaps, contain only
+// check reads the log of a leader completely. It must be intact and without gaps, contain only
 // batches that were sent, and contain everything acknowledged.
 func (s *Storm) check(p *checks.Partition, v *partition.Partition, node int32) {
 	w := s.w

@@ -7,29 +7,30 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// Ailment is a way in which nodes are slow or half connected, with what the cluster must make of it.
+// GrayFailure is a way in which nodes are slow or partially connected, with the cluster's expected
+// reaction.
 type Ailment struct {
 	Name string
-	// Begin afflicts a node, until a time.
+	// Begin injects the failure into a node, until the given time.
 	Begin   func(w *engine.Cluster, n *engine.Node, until time.Time)
 	Verdict Verdict
-	// Cause is the one that the nodes must name with the verdict Sick.
+	// Cause is the cause that the nodes must report if Expect is Degraded.
 	Cause health.Cause
-	// Prompt says that clients notice the ailment only as a change of leaders.
+	// Prompt means that clients notice the failure only as a leader change.
 	Prompt bool
 }
 
-// Verdict is what the cluster must make of an Ailment.
+// Expectation is how the cluster must classify a GrayFailure.
 type Verdict int
 
-// With Sick and CutOff the node must lose its leaderships. With Harmless no leadership may move.
+// With Degraded and CutOff the node must lose its leaderships. With Harmless no leadership may move.
 const (
 	Sick Verdict = iota
 	CutOff
 	Harmless
 )
 
-// Ailments are all kinds. Each draws its severity.
+// GrayFailures lists all kinds. Each chooses its severity at random.
 var Ailments = []Ailment{
 	{Name: "slow syncs", Begin: slowSyncs, Cause: health.Disk},
 	{Name: "slow writes", Begin: slowWrites, Cause: health.Disk},
@@ -46,7 +47,7 @@ var Ailments = []Ailment{
 	{Name: Distant, Begin: distant, Verdict: Harmless},
 }
 
-// Distant must be there from a node's start, and OneLinkDown can't afflict the first node.
+// Distant must be present from a node's start, and OneLinkDown can't be injected into the first node.
 const (
 	Distant     = "distant zone"
 	OneLinkDown = "one link down"

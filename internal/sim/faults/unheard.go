@@ -14,8 +14,9 @@ import (
 // old leader is so far behind that it gets a snapshot.
 var unheard = &fault{name: "leader unheard", strike: muteLeader}
 
-// PlanUnheard changes a plan so that leaders go unheard again and again. The other faults begin
-// after half of the time, because they keep elections from succeeding. tick is that of Raft.
+// PlanUnheard changes a plan so that leaders repeatedly lose all outgoing messages. The other faults
+// begin after half of the time, because they keep elections from succeeding. tick is Raft's tick
+// interval.
 func PlanUnheard(r *rand.Rand, plan []Event, chaos, tick time.Duration) []Event {
 	plan = slices.DeleteFunc(plan, func(e Event) bool { return !e.kind.always && e.at < chaos/2 })
 	for at := engine.Between(r, 10*tick, 30*tick); at < chaos; at += engine.Between(r, 30*tick, 50*tick) {

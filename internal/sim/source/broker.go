@@ -174,7 +174,10 @@ func (c *conn) acls() kmsg.Response {
 	for _, a := range c.ACLs {
 		resp.Resources = append(resp.Resources, kmsg.DescribeACLsResponseResource{
 			ResourceType: kmsg.ACLResourceType(a.Resource.Type), ResourceName: a.Resource.Name, ResourcePatternType: kmsg.ACLResourcePatternType(a.Resource.Pattern),
-			ACLs: []kmsg.DescribeACLsResponseResourceACL{{Principal: string(a.Principal), Host: a.Host, Operation: kmsg.ACLOperation(a.Operation), PermissionType: kmsg.ACLPermissionType(a.Permission)}},
+			ACLs: []kmsg.DescribeACLsResponseResourceACL{
+				{Principal: string(a.Principal), Host: a.Host, Operation: kmsg.ACLOperation(a.Operation),
+					PermissionType: kmsg.ACLPermissionType(a.Permission)},
+			},
 		})
 	}
 	return resp

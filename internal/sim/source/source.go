@@ -20,7 +20,7 @@ type Source struct {
 	ID     string
 	Topics map[string]*Topic
 	Groups map[string]map[record.TopicPartition]int64
-	// Shares has those of Groups that are share groups.
+	// Shares marks the entries of Groups that are share groups.
 	Shares       map[string]bool
 	GroupConfigs map[string]map[string]string
 	ACLs         []auth.ACL
@@ -51,7 +51,7 @@ type Partition struct {
 	Truncated bool
 	// Withheld keeps the batches out of the answers to fetches, as a slow line does.
 	Withheld bool
-	// FullAnswers keeps answers from ending at a random size.
+	// FullAnswers keeps fetch responses from being truncated at a random size.
 	FullAnswers bool
 
 	s       *Source
@@ -93,7 +93,10 @@ func New(w *engine.Cluster, r *rand.Rand) *Source {
 // Create creates or recreates a topic with one partition, which begins at an offset.
 func (s *Source) Create(name, policy string, start int64) *Partition {
 	s.made++
-	s.Topics[name] = &Topic{ID: uuid.NewSHA1(uuid.Nil, fmt.Append(nil, s.made)), Configs: map[string]string{"cleanup.policy": policy, "delete.retention.ms": "3600000"}}
+	s.Topics[name] = &Topic{
+		ID:      uuid.NewSHA1(uuid.Nil, fmt.Append(nil, s.made)),
+		Configs: map[string]string{"cleanup.policy": policy, "delete.retention.ms": "3600000"},
+	}
 	if s.WithoutIDs {
 		s.Topics[name].ID = uuid.Nil
 	}

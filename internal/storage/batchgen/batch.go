@@ -1,6 +1,6 @@
-// Package batchgen makes record batches as clients do: correct, unusual and wrong ones. Tests, fuzz
-// targets, the simulator's producers and the comparison with Apache Kafka all send them. It doesn't
-// use package record to write them, because they test that package.
+// Package batchgen generates valid, unusual and malformed record batches, as clients send them.
+// Tests, fuzz targets, the simulator's producers and the comparison with Apache Kafka all use it.
+// It does not encode them with package record, because they test that package.
 package batchgen
 
 import (
@@ -79,7 +79,8 @@ func (h header) seal(body []byte) []byte {
 
 // correctHeader returns the correct header for a content.
 func correctHeader(c Content) header {
-	h := header{leaderEpoch: -1, magic: 2, last: int32(len(c.Records) - 1), first: -1, largest: -1, id: c.ID, epoch: c.Epoch, sequence: c.Sequence, count: int32(len(c.Records))}
+	h := header{leaderEpoch: -1, magic: 2, last: int32(len(c.Records) - 1), first: -1, largest: -1,
+		id: c.ID, epoch: c.Epoch, sequence: c.Sequence, count: int32(len(c.Records))}
 	for i, r := range c.Records {
 		if i == 0 {
 			h.first = r.Time

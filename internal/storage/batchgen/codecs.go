@@ -19,8 +19,8 @@ const (
 	zstded
 )
 
-// All codecs here return the same bytes on every processor, because runs of the simulator are
-// compared between processors.
+// All codecs here return the same bytes on every CPU, because runs of the simulator are compared
+// between CPUs.
 
 func must(err error) {
 	if err != nil {
@@ -93,7 +93,8 @@ func lz4Linked(b []byte) []byte {
 // content size, as when the records are written one after the other.
 func zstdOf(log int, checksum bool) func(b []byte) []byte {
 	pack := writing(func() *zstd.Encoder {
-		e, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(64<<10), zstd.WithSingleSegment(false), zstd.WithEncoderCRC(checksum), zstd.WithLowerEncoderMem(true))
+		e, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(64<<10),
+			zstd.WithSingleSegment(false), zstd.WithEncoderCRC(checksum), zstd.WithLowerEncoderMem(true))
 		must(err)
 		return e
 	})

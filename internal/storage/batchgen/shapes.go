@@ -10,7 +10,7 @@ import (
 // Shape is one way in which clients, good or bad, encode a batch.
 type Shape struct {
 	Name string
-	// Sound is true if Apache Kafka accepts it with the default topic configuration, and consumers
+	// Valid is true if Apache Kafka accepts it with the default topic configuration, and consumers
 	// then read the records as they were sent.
 	Sound bool
 	// Refused is true if Kafka refuses it. If neither is true, brokers are free to decide.
@@ -25,7 +25,7 @@ func (s Shape) Batch(c Content) []byte { return s.build(c) }
 // Shapes returns all shapes, always in the same order.
 func Shapes() []Shape { return shapes }
 
-// Sound returns the shapes that a broker must accept, and return with the same records.
+// Valid returns the shapes that a broker must accept, and return with the same records.
 func Sound() []Shape { return soundShapes }
 
 // Refused returns the shapes that a broker must refuse.
@@ -98,7 +98,7 @@ func list() (all []Shape) {
 	return all
 }
 
-// fate is Apache Kafka's treatment of a shape.
+// expectation says whether Apache Kafka accepts or rejects a shape.
 type fate int
 
 const (

@@ -12,13 +12,14 @@ import (
 func content(n int) Content {
 	c := Plain()
 	for i := range n {
-		c.Records = append(c.Records, Record{Key: fmt.Appendf(nil, "k%d", i), Value: bytes.Repeat(fmt.Appendf(nil, "value %d ", i), i%50), Time: 1_700_000_000_000 + int64(i%7),
+		c.Records = append(c.Records, Record{Key: fmt.Appendf(nil, "k%d", i), Value: bytes.Repeat(fmt.Appendf(nil, "value %d ", i), i%50),
+			Time:    1_700_000_000_000 + int64(i%7),
 			Headers: []RecordHeader{{Key: "h", Value: []byte{byte(i)}}}[:i%2]})
 	}
 	return c
 }
 
-// Package record must read from every sound shape the records that were given. Batches must be the
+// Package record must read from every valid shape the records that were given. Batches must be the
 // same each time, since simulations are repeated.
 func TestSoundShapesHoldTheirContent(t *testing.T) {
 	long.OneThread(t)
@@ -42,7 +43,8 @@ func TestSoundShapesHoldTheirContent(t *testing.T) {
 				t.Errorf("%s: %v", s.Name, err)
 			}
 			err := record.Records(b, 1<<20, func(r record.Record) error {
-				if want := c.Records[i]; int(r.OffsetDelta) != i || r.Timestamp != want.Time || !bytes.Equal(r.Key, want.Key) || !bytes.Equal(r.Value, want.Value) || len(r.Headers) != len(want.Headers) {
+				if want := c.Records[i]; int(r.OffsetDelta) != i || r.Timestamp != want.Time ||
+					!bytes.Equal(r.Key, want.Key) || !bytes.Equal(r.Value, want.Value) || len(r.Headers) != len(want.Headers) {
 					return fmt.Errorf("record %d is another", i)
 				}
 				i++

@@ -41,7 +41,7 @@ func newBallast(fsys vfs.FS, clk clock.Clock, dir string, bytes int64, log *slog
 	return b
 }
 
-// held returns how many bytes the ballast holds back. A copy of a data directory may have holes in
+// held returns how many bytes the ballast reserves. A copy of a data directory may have holes in
 // place of the file's blocks.
 func held(fsys vfs.FS, name string) int64 {
 	info, err := fsys.Stat(name)
@@ -51,9 +51,9 @@ func held(fsys vfs.FS, name string) int64 {
 	return min(info.Size, info.Allocated)
 }
 
-// MakeRoom deletes the ballast of a node that is about to start, if the disk has less free space
-// than the ballast takes. A start writes a new file of the write-ahead log, so without this a node
-// that has stopped on a full disk could not start again.
+// FreeBallastIfLow deletes the ballast of a node that is about to start, if the disk has less free
+// space than the ballast takes. A start writes a new file of the write-ahead log, so without this a
+// node that has stopped on a full disk could not start again.
 func MakeRoom(fsys vfs.FS, dir string, log *slog.Logger) {
 	if free, err := fsys.FreeSpace(dir); err == nil && free < uint64(held(fsys, filepath.Join(dir, ballastName))) {
 		UseBallast(fsys, dir, log)
@@ -67,10 +67,10 @@ func UseBallast(fsys vfs.FS, dir string, log *slog.Logger) bool {
 		return false
 	}
 	if err := fsys.Remove(name); err != nil {
-		log.Error("the disk is full, and the file that holds back space can't be deleted", "file", name, "error", err)
+		log.Error("the disk is full, and the reserve file can't be deleted", "file", name, "error", err)
 		return false
 	}
-	log.Warn("the disk is full: the space held back in reserve is used for the start", "dir", dir)
+	log.Warn("the disk is full: deleted the reserve file so that the node can start", "dir", dir)
 	return true
 }
 
@@ -83,10 +83,10 @@ func (b *ballast) release() bool {
 	}
 	b.exists = false
 	if err := b.fs.Remove(b.name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		b.log.Error("the disk is full, and the file that holds back space can't be deleted", "file", b.name, "error", err)
+		b.log.Error("the disk is full, and the reserve file can't be deleted", "file", b.name, "error", err)
 		return false
 	}
-	b.log.Error("the disk is full: the space held back in reserve is used for records that are committed already")
+	b.log.Error("the disk is full: deleted the reserve file to write records that are already committed")
 	return true
 }
 
@@ -100,7 +100,7 @@ func (b *ballast) refill(ctx context.Context, free, reserve uint64) {
 		return
 	}
 	if err := b.write(ctx); err != nil {
-		b.log.Warn("no reserve is kept on the disk", "file", b.name, "error", errors.Join(err, b.fs.Remove(b.name)))
+		b.log.Warn("cannot create the reserve file", "file", b.name, "error", errors.Join(err, b.fs.Remove(b.name)))
 		return
 	}
 	b.mu.Lock()

@@ -1,8 +1,8 @@
-// Package diskspace refuses writes while a node's disk is nearly full, so that data accepted before
-// can still be written: committed entries must be applied, and the write-ahead log must go on (rule
-// 11 of docs/internals/raft.md). Reads go on, and writes resume once there is space again. Consumer
-// groups and transactions may use most of the reserve meanwhile, so that clients can read, commit
-// their offsets, and end open transactions.
+// Package diskspace rejects writes while a node's disk is nearly full, so that data that was
+// already accepted can still be written: committed entries must be applied, and the write-ahead log
+// must keep running (rule 11 of docs/internals/raft.md). Reads continue, and writes resume once
+// there is space again. Meanwhile the internal topics of consumer groups and transactions may use
+// most of the reserve, so that clients can consume, commit offsets, and end open transactions.
 package diskspace
 
 import (
@@ -26,7 +26,7 @@ const (
 	Reserve = config.DiskReserve
 	// checkInterval is the time between two checks of the free space.
 	checkInterval = time.Second
-	// ownShare is the part of the reserve that the cluster's own topics leave free: an eighth.
+	// ownShare is the part of the reserve that internal topics leave free: an eighth.
 	ownShare = 8
 	// reminderInterval is the time after which the log says again that writes are refused.
 	reminderInterval = 5 * time.Minute
@@ -39,8 +39,8 @@ type Config struct {
 	Topics string // the directory of the partitions, which may be a disk of its own
 	Clock  clock.Clock
 	Logger *slog.Logger
-	// Reserve is how many bytes are kept free, and Ballast the size of the file that holds back
-	// more. 0 takes the defaults.
+	// Reserve is how many bytes are kept free, and Ballast the size of the file that reserves
+	// additional space. 0 takes the defaults.
 	Reserve, Ballast int64
 	// LogError returns why the write-ahead log has no space, nil if it has.
 	LogError func() error
@@ -48,13 +48,13 @@ type Config struct {
 	OnFull func(full bool)
 }
 
-// Guard says whether a node's disk takes writes. It is safe for concurrent use.
+// Guard says whether a node's disk accepts writes. It is safe for concurrent use.
 type Guard struct {
 	cfg     Config
 	reserve uint64
 	ballast *ballast
 	err     atomic.Pointer[error] // why clients' writes are refused; nil: they are not
-	ownErr  atomic.Pointer[error] // the same for the cluster's own topics
+	ownErr  atomic.Pointer[error] // the same for internal topics
 	logged  time.Time             // when the log said last that writes are refused
 }
 
@@ -66,11 +66,11 @@ func New(cfg Config) *Guard {
 	return g
 }
 
-// Writable returns why clients may write nothing at the moment, nil if writes are taken.
+// Writable returns why client writes are currently rejected, or nil if they are accepted.
 func (g *Guard) Writable() error { return g.Takes(false) }
 
-// Takes returns why writes are refused, nil if they are taken. With internal it is about the
-// cluster's own topics, which may use most of the reserve, and otherwise about clients' writes.
+// Takes returns why writes are rejected, or nil if they are accepted. If internal is set, it checks
+// writes to internal topics, which may use most of the reserve. Otherwise it checks client writes.
 func (g *Guard) Takes(internal bool) error {
 	e := g.err.Load()
 	if internal {
@@ -82,22 +82,22 @@ func (g *Guard) Takes(internal bool) error {
 	return nil
 }
 
-// Room returns an error that matches syscall.ENOSPC if so many bytes more would use up the reserve.
-// Background copies and fetches call it. Compaction sets canWait, which leaves a quarter more free:
-// otherwise the next writes of clients would be refused.
+// CheckCapacity returns an error that matches syscall.ENOSPC if writing this many bytes would use
+// up the reserve. Background copies and fetches call it. Compaction sets canWait, which leaves a
+// quarter more free: otherwise the next writes of clients would be refused.
 func (g *Guard) Room(bytes int64, canWait bool) error {
 	keep := g.reserve
 	if canWait {
 		keep += keep / 4
 	}
 	_, free, err := Fuller(g.cfg.FS, g.cfg.Dir, g.cfg.Topics)
-	if err != nil || free >= keep+uint64(bytes) { // if the free space is not known, the write finds out
+	if err != nil || free >= keep+uint64(bytes) { // if the free space is unknown, let the write try
 		return nil
 	}
 	return fmt.Errorf("%w: %d MiB are free, %d more are needed, and %d are kept in reserve", syscall.ENOSPC, free>>20, bytes>>20+1, keep>>20)
 }
 
-// ReleaseBallast frees the space that the ballast holds back, and says whether there was any. It is
+// ReleaseBallast frees the space that the ballast reserves, and says whether there was any. It is
 // for committed entries that find the disk full.
 func (g *Guard) ReleaseBallast() bool { return g.ballast.release() }
 
@@ -112,14 +112,14 @@ func (g *Guard) Watch(ctx context.Context, writable func()) {
 	}
 }
 
-// check decides which writes are taken, and returns the free space, 0 if it is unknown.
+// check decides which writes are accepted, and returns the free space, 0 if it is unknown.
 func (g *Guard) check() (free uint64) {
 	free, refusal, own := g.look()
 	refusedBefore, ownBefore := g.Takes(false) != nil, g.Takes(true) != nil
 	log, now := g.cfg.Logger, g.cfg.Clock.Now()
 	switch {
 	case refusal != nil && !refusedBefore:
-		log.Error("refusing writes, and leaving leaderships to nodes with room", "error", refusal)
+		log.Error("refusing writes, and transferring leadership to nodes with free disk space", "error", refusal)
 		g.logged = now
 	case refusal != nil && now.Sub(g.logged) >= reminderInterval:
 		log.Error("still refusing writes", "error", refusal)
@@ -128,7 +128,7 @@ func (g *Guard) check() (free uint64) {
 		log.Info("taking writes again", "free_mib", free>>20)
 	}
 	if own != nil && !ownBefore {
-		log.Error("the reserve is nearly used up: consumer groups and transactions stand still", "error", own)
+		log.Error("the disk reserve is nearly exhausted: consumer groups and transactions are blocked", "error", own)
 	}
 	store(&g.err, refusal)
 	store(&g.ownErr, own)
@@ -138,8 +138,8 @@ func (g *Guard) check() (free uint64) {
 	return free
 }
 
-// look returns the free space, and why writes of clients (refusal) and to the cluster's own topics
-// (own) are refused; nil: they are taken.
+// look returns the free space, and why client writes (refusal) and writes to internal topics (own)
+// are rejected. A nil error means that they are accepted.
 func (g *Guard) look() (free uint64, refusal, own error) {
 	cfg := &g.cfg
 	if err := cfg.LogError(); err != nil {
@@ -160,8 +160,8 @@ func (g *Guard) look() (free uint64, refusal, own error) {
 	return free, refusal, own
 }
 
-// Fuller returns the one of a data directory and its topics whose disk has less free space, and
-// that space in bytes. topics need not exist yet.
+// Fuller returns whichever of the directories data and topics has less free disk space, and that
+// space in bytes. topics need not exist yet.
 func Fuller(fsys vfs.FS, data, topics string) (dir string, free uint64, err error) {
 	free, err = fsys.FreeSpace(data)
 	if other, err := fsys.FreeSpace(topics); err == nil && other < free {

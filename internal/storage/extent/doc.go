@@ -1,6 +1,6 @@
-// Package extent owns the files that hold the records of busy partitions: extents. The write-ahead
-// log appends the data of one Raft group's entries to an extent. The partition links the same file
-// under the name of its next segment, and so need not write the records again.
+// Package extent manages extents: files that hold the records of high-throughput partitions. The
+// write-ahead log appends the data of one Raft group's entries to an extent. The partition
+// hard-links the same file as its next segment, so the records are written only once.
 //
 // An extent has one of these states, and its methods refuse calls that the state does not allow:
 //
@@ -13,8 +13,8 @@
 // The rules, each of which the comment of its method explains:
 //
 //  1. Only the log appends, and only while the extent is being written.
-//  2. End and Cut remove everything behind the valid entries. A segment never cuts an extent that
-//     the log has not released.
+//  2. End and Cut remove everything after the valid entries. A segment never truncates an extent
+//     that the log has not released.
 //  3. The log cuts off replaced entries only once a durable block states that the group commit with
 //     them was durable. Otherwise a restart would look for these entries, not find them, and take
 //     the group commit for an unfinished write.
@@ -26,6 +26,6 @@
 //     be sending it any more.
 //
 // The names in the log's directory end in ".lane", because release e197422 called extents lanes. No
-// extent outlives its process: at a start the log copies the entries that it needs, and removes the
-// names from its directory.
+// extent outlives its process: at a restart the log copies the entries that it needs, and removes
+// the names from its directory.
 package extent

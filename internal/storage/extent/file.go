@@ -24,7 +24,7 @@ const (
 	taken // ended, and a segment appends to the file
 )
 
-// Place is where the data of an entry is. The zero value: in no extent.
+// Location is where an entry's data is stored. The zero value means that it is not in an extent.
 type Place struct {
 	File *File
 	Off  int64 // in bytes
@@ -78,10 +78,10 @@ func (f *File) Stage(data []byte) (off int64) {
 // Staged says whether there is something to write.
 func (f *File) Staged() bool { return len(f.staged) > 0 }
 
-// Way is how data gets to the disk.
+// WriteMode selects how data is written to the disk.
 type Way uint8
 
-// The ways.
+// The write modes.
 const (
 	Buffered Way = iota // through the page cache
 	Early               // the same, and the kernel begins to write at once
@@ -156,7 +156,7 @@ func lastBytes(bufs [][]byte, n int) []byte {
 // Unsynced returns the file, for the log to sync it together with its blocks.
 func (f *File) Unsynced() vfs.File { return f.f }
 
-// End ends the extent: the log writes nothing more to it. The file is truncated behind the last
+// End ends the extent: the log writes nothing more to it. The file is truncated after the last
 // entry, where zeros, old data or a failed write may be. The length becomes durable with the next
 // flush of the segment, which syncs the file once more (TakeOver).
 func (f *File) End() error {
@@ -170,7 +170,7 @@ func (f *File) End() error {
 }
 
 // Cut truncates an extent that has ended to size bytes, because a new leader has replaced the
-// entries behind them. By then a durable block must state that the group commit with these entries
+// entries after them. By then a durable block must state that the group commit with these entries
 // was durable (rule 3). No segment has them, because they were never committed.
 //
 // A cut to the present size does nothing. A segment may have taken the file over by then.
@@ -198,7 +198,7 @@ func (f *File) cutLocked(size int64) error {
 	return nil
 }
 
-// Link gives the file another name, in the directory of a log of segments. The error is that of
+// Link creates a hard link to the file in the directory of a log of segments. The error is that of
 // vfs.FS.Link.
 func (f *File) Link(name string) error { return f.fs.Link(f.name, name) }
 
@@ -255,7 +255,7 @@ var zeros [2 * pageBytes]byte
 // completely.
 func alignUp(n int64) int64 { return (n + pageBytes - 1) &^ (pageBytes - 1) }
 
-// Left returns an extent that an earlier process has left. Only reads are allowed, once Open has
+// Left returns an extent left over from an earlier process. Only reads are allowed, once Open has
 // returned nil.
 func Left(fsys vfs.FS, dir string, number uint32) *File {
 	return &File{number: number, name: Path(dir, number), fs: fsys, state: taken}

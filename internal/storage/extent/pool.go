@@ -46,7 +46,7 @@ const (
 	SentFor = 30 * time.Minute
 )
 
-// ErrAllTaken says that as many extents are open as the limit allows.
+// ErrAllTaken means that the limit of open extents has been reached.
 var ErrAllTaken = errors.New("all extents are taken")
 
 // Config configures a Pool.
@@ -292,7 +292,7 @@ func (p *Pool) wanted(now time.Time) bool {
 	return !p.closed && !p.takenAt.IsZero() && now.Sub(p.takenAt) < reuseFor
 }
 
-// room says whether another old file of size bytes may wait.
+// hasCapacity reports whether the pool may keep another old file of size bytes.
 func (p *Pool) room(size int64) bool {
 	p.mu.Lock()
 	for _, f := range p.old {

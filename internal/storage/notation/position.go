@@ -10,7 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// DayMeant returns the day that was meant by an offset that looks like one: 20261218.
+// DayMeant returns the date that the user probably meant by an offset such as 20261218, or "" if
+// the offset does not look like a date.
 func (p Position) DayMeant() string {
 	t, err := time.Parse("20060102", strconv.FormatInt(p.offset, 10))
 	if p.kind != atOffset || err != nil || t.Year() < 2001 || t.Year() > 2099 {
@@ -20,7 +21,7 @@ func (p Position) DayMeant() string {
 }
 
 // TimeMeant guesses the time, in milliseconds, that was meant by a plain number, or by a number
-// behind @ that is not in milliseconds.
+// after @ that is not in milliseconds.
 func (p Position) TimeMeant() (milli int64, ok bool) {
 	n := p.offset
 	switch p.kind {
@@ -47,7 +48,7 @@ func (p Position) TimeMeant() (milli int64, ok bool) {
 // PositionHelp describes the forms of a position.
 const PositionHelp = `A position is: start, end, an offset (1234), a number of records after the start (+100) or before the end (-100), ` +
 	`a time (2026-01-31, 2026-01-31T12:00, yesterday, or @1769860800000 in milliseconds), or a time before now (1h30m, 7d). ` +
-	`Without a zone, such as Z or +02:00, a time is in this machine's`
+	`Without a zone, such as Z or +02:00, a time is in this machine's time zone`
 
 // Position is a position as the user wrote it.
 type Position struct {

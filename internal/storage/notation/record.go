@@ -1,5 +1,5 @@
-// Package notation has the forms in which people and programs write records, times and positions in a
-// log. The command line, the console and the HTTP gateway share them.
+// Package notation parses and formats the text and JSON forms of records, timestamps and log
+// positions. The CLI, the console and the HTTP gateway share it.
 package notation
 
 import (
@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 )
 
-// Record is a record for programs, and for chronik produce --input json, which writes it again as
-// it was. Bytes that are not UTF-8 are given in base64, and their text is null.
+// Record is the JSON form of a record. chronik produce --input json reads it and produces the same
+// record again. Bytes that are not UTF-8 are given in base64, and their text is null.
 type Record struct {
 	Topic     string   `json:"topic"`
 	Partition int32    `json:"partition"`
@@ -32,8 +32,8 @@ type Header struct {
 	Bytes     []byte  `json:"value_base64,omitempty"`
 }
 
-// Message is a record with its place, as bytes. It is no type of a client library, which programs that
-// embed a node shall not need.
+// Message is a raw record with its topic, partition and offset. It is defined here so that programs
+// that embed a node do not depend on a client library.
 type Message struct {
 	Topic      string
 	Partition  int32
@@ -76,8 +76,8 @@ func textOf(b []byte) (*string, []byte) {
 	return nil, b
 }
 
-// Stamp is the time of a record: in RFC 3339, or in milliseconds since 1970 if its year has no four
-// digits.
+// Stamp is the time of a record: in RFC 3339, or in milliseconds since 1970 if its year does not
+// fit in four digits.
 type Stamp struct{ time.Time }
 
 // MarshalJSON implements json.Marshaler.
@@ -101,13 +101,13 @@ func (s *Stamp) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// RecordInput is a recordJSON that is read. All fields but the value are optional.
+// RecordInput is a Record that is parsed from user input. All fields but the value are optional.
 type RecordInput struct {
 	Record
 	Value given `json:"value"`
 }
 
-// given is a text that is null or missing.
+// given is a JSON string field that distinguishes null from absent.
 type given struct {
 	there bool
 	text  *string
@@ -138,7 +138,7 @@ func (in *RecordInput) ToProduce() (*Message, error) {
 	return r, nil
 }
 
-// original is the reverse of text.
+// original is the inverse of textOf.
 func original(text *string, raw []byte) []byte {
 	if text != nil {
 		return []byte(*text)

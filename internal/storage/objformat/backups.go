@@ -16,7 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
 
-// Newest stands for the newest state in a bucket, where the name of a backup may stand.
+// Newest can be used instead of a backup name, and selects the newest state in a bucket.
 const Newest = "newest"
 
 var backupName = regexp.MustCompile(`^[a-zA-Z0-9][\w-]{0,99}$`)
@@ -29,7 +29,7 @@ func CheckBackupName(name string) error {
 	return nil
 }
 
-// State says how far a backup has come. The values are the endings of its objects' names.
+// State is the progress of a backup. The values are the suffixes of its object names.
 type State string
 
 // A backup that is Done stays so, even if a deposed controller adds Failed.
@@ -37,11 +37,11 @@ const (
 	Begun  State = "begun"
 	Failed State = "failed"
 	Done   State = "done"
-	// Kept is only an ending. It sets Backup.Kept.
+	// Kept is only a name suffix, not a state. It sets Backup.Kept.
 	Kept State = "kept"
-	// Moment and Lacks are only endings too. They describe the manifest with the same Bytes, and
-	// are written before it. Moment sets Backup.OneMoment. The object of Lacks has the names of the
-	// topics that were deleted before they were saved.
+	// Moment and Lacks are only suffixes too. They describe the manifest with the same Bytes, and are
+	// written before it. Moment sets Backup.OneMoment. The object of Lacks has the names of the topics
+	// that were deleted before they were saved.
 	Moment State = "moment"
 	Lacks  State = "lacks"
 )
@@ -52,9 +52,10 @@ type Backup struct {
 	Began time.Time `json:"began"`
 	State State     `json:"state"`
 	Bytes int64     `json:"bytes"` // of its batches, which it may share with others
-	// Kept says that it is from before a take-over, and that only a user deletes it.
+	// Kept means that the backup predates a takeover of the bucket, and is never deleted
+	// automatically.
 	Kept bool `json:"kept,omitempty"`
-	// OneMoment says that it is complete, and has all partitions as they were at the same moment.
+	// OneMoment means that the backup is complete and point-in-time consistent across all partitions.
 	OneMoment bool `json:"one_moment,omitempty"`
 	// Note says what it waits for, why it has failed, or what a complete one does not have.
 	Note string `json:"note,omitempty"`
@@ -103,7 +104,7 @@ func ListBackups(ctx context.Context, s objstore.Store) (all []Backup, leftovers
 	return all, leftovers, err
 }
 
-// describedBy takes note of an object with the ending Moment or Lacks. It ignores those that an
+// describedBy takes note of an object with the suffix Moment or Lacks. It ignores those that an
 // interrupted attempt has left.
 func (b *Backup) describedBy(o Backup) {
 	if b.State == Done && b.Bytes == o.Bytes {
@@ -141,7 +142,7 @@ func DescribeBackups(ctx context.Context, s objstore.Store) ([]Backup, error) {
 	return all, err
 }
 
-// CheckUsed returns an error that matches ErrNoBackup if a bucket has no claim.
+// CheckUsed returns an error that matches ErrNoBackup if no cluster has claimed the bucket.
 func CheckUsed(ctx context.Context, s objstore.Store) error {
 	owner, _, err := OwnerOf(ctx, s)
 	if err == nil && owner.Epoch == 0 {
@@ -201,8 +202,8 @@ func Verify(ctx context.Context, c *Cache, f Folder, pin Pin) error {
 	return errors.Join(append(faults, err)...)
 }
 
-// Parallel calls do with the numbers below n, at most so many at a time. It begins no call after an
-// error, and returns one of the errors.
+// Parallel calls do for each index below n, with the concurrency limited by the argument most. It
+// starts no call after an error, and returns one of the errors.
 func Parallel(clk clock.Clock, n, most int, do func(i int) error) error {
 	var next atomic.Int64
 	g, errs := clock.Group{Clock: clk}, make([]error, min(n, most))

@@ -13,8 +13,8 @@ import (
 )
 
 // Cache downloads parts of objects, checks them, and keeps them in a bounded amount of memory. A
-// download goes on when its reader has given up, or a slow store would be asked for ever. It is
-// safe for concurrent use.
+// download continues after its reader has given up, because with a slow store it would otherwise
+// restart forever. It is safe for concurrent use.
 type Cache struct {
 	store  objstore.Store
 	clock  clock.Clock
@@ -28,7 +28,7 @@ type Cache struct {
 	bytes     int64
 	downloads clock.Group
 	running   int
-	crowd     *Coming // for readers that have found no room
+	crowd     *Coming // shared by the readers that found the cache at capacity
 	failure   error   // of the last download that failed
 	failedAt  time.Time
 }
@@ -37,17 +37,17 @@ const (
 	maxDownloads = 64
 	// partOverhead is about the memory of a part without its bytes.
 	partOverhead = 512
-	// claimTime is how long a chunk that has not been read to its end stays. Without it, many
-	// readers would evict each other's chunks before any is read.
+	// claimTime is how long a chunk that has not been read to its end is protected from eviction.
+	// Without it, many readers would evict each other's chunks before any is read.
 	claimTime = 2 * time.Second
-	// unreadTime is how long reading ahead does not evict such a chunk. Otherwise slow readers of
-	// many partitions would have each chunk downloaded again and again.
+	// unreadTime is how long read-ahead does not evict such a chunk. Otherwise slow readers of many
+	// partitions would have each chunk downloaded again and again.
 	unreadTime = time.Minute
 	// failureTime is how long readers get the error of a download, before it is tried again.
 	failureTime = time.Second
-	// proofTime is for how long a download shows that its object exists.
+	// proofTime is how long a completed download counts as proof that its object exists.
 	proofTime = 10 * time.Second
-	// crowdPause is how long a reader waits that has found no room.
+	// backoffTime is how long a reader waits after it has found the cache at capacity.
 	crowdPause = 20 * time.Millisecond
 )
 
@@ -61,7 +61,7 @@ type request struct {
 	proof  bool                      // see proofTime
 }
 
-// place is a position in an object.
+// partKey identifies a part by its object and byte position.
 type place struct {
 	folder Folder
 	object Object
@@ -79,10 +79,11 @@ type part struct {
 	came   time.Time
 }
 
-// errNoRoom ends reading ahead.
+// errCacheFull stops read-ahead.
 var errNoRoom = errors.New("the cache is full")
 
-// NewCache returns a cache of so many bytes. A part that is larger still passes through it.
+// NewCache returns a cache with a capacity in bytes. A part that exceeds the capacity can still be
+// read through it.
 func NewCache(s objstore.Store, clk clock.Clock, bytes int64) *Cache {
 	c := &Cache{store: s, clock: clk, most: bytes, parts: map[place]*part{}, downloads: clock.Group{Clock: clk}}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -110,7 +111,7 @@ func (c *Cache) Failure(d time.Duration) error {
 	return c.failure
 }
 
-// try returns the decoded bytes, or a *Coming after it has begun their download.
+// try returns the decoded bytes, or a *Pending after it has begun their download.
 func (c *Cache) try(r request) (any, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -128,8 +129,8 @@ func (c *Cache) try(r request) (any, error) {
 	return p.value, p.err
 }
 
-// download begins one if there is room. Reading ahead leaves half of the room to others. mu is
-// held.
+// download starts a download if the cache has capacity. Read-ahead may use only half of the
+// capacity. The caller holds mu.
 func (c *Cache) download(r request, now time.Time) error {
 	if err := c.ctx.Err(); err != nil {
 		return err
@@ -205,7 +206,7 @@ func (c *Cache) passed(r request) {
 	}
 }
 
-// Coming is the error of a read whose bytes are on their way. The reader tries again later.
+// Pending is the error of a read that has to wait for a download. The reader retries later.
 type Coming struct {
 	mu      sync.Mutex
 	ended   bool
@@ -216,7 +217,7 @@ type Coming struct {
 const maxWaiters = 256
 
 // Error implements error.
-func (*Coming) Error() string { return "the records are on their way from the bucket" }
+func (*Coming) Error() string { return "the records are being downloaded from object storage" }
 
 // Ended reports whether the read is worth another try.
 func (c *Coming) Ended() bool {

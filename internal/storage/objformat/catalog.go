@@ -23,7 +23,7 @@ const (
 	Topics        = "topics/"
 )
 
-// Folder is the place of one partition's objects.
+// Folder is the key prefix of one partition's objects.
 type Folder string
 
 // FolderOf returns the folder of a partition.
@@ -46,7 +46,7 @@ type Saved struct {
 // Numbered returns the name of a list or an image. The highest number comes first in a listing.
 func Numbered(n int64) string { return fmt.Sprintf("%016x", math.MaxInt64-n) }
 
-// NumberOf is the reverse of Numbered. It returns 0 for a foreign name.
+// NumberOf is the reverse of Numbered. It returns 0 for a name in any other format.
 func NumberOf(name string) int64 {
 	if n, err := strconv.ParseInt(name, 16, 64); err == nil && Numbered(math.MaxInt64-n) == name {
 		return max(math.MaxInt64-n, 0)
@@ -109,14 +109,16 @@ func (o Owner) Key() string { return Owners + fmt.Sprintf(ownerForm, o.Epoch, o.
 // FirstVersion is above the versions of all lists of earlier epochs.
 func (o Owner) FirstVersion() int64 { return o.Epoch << 44 }
 
-// Runs begins the names, in Owners, with which the processes of a data directory show that they
-// run.
+// Runs returns the name prefix, in Owners, of the objects with which the processes on a data
+// directory announce that they are running.
 func (o Owner) Runs(dir uuid.UUID) string { return fmt.Sprintf("run-%d-%s-", o.Epoch, dir) }
 
-// Copied is the name, in Owners, of the note that a copy of the cluster has used the bucket.
+// Copied is the name, in Owners, of the object which records that a copy of the cluster has used
+// the bucket.
 func (o Owner) Copied() string { return fmt.Sprintf("copied-%d", o.Epoch) }
 
-// Recovered is the name, in Owners, of the note that a recovery has replaced an incarnation of the cluster.
+// Recovered is the name, in Owners, of the object which records that a recovery has replaced an incarnation
+// of the cluster.
 func (o Owner) Recovered(incarnation uint64) string {
 	return fmt.Sprintf("recovered-%d-%x", o.Epoch, incarnation)
 }
@@ -149,14 +151,15 @@ type Topic struct {
 	ID          uuid.UUID
 	Configs     map[string]string
 	Replication int
-	// Partitions are zero outside of backups: their newest lists count.
+	// Partitions holds zero Pins unless the manifest belongs to a backup. The newest list of each
+	// partition is used then.
 	Partitions []Pin
 	// Mirror is the topic's metadata.Mirror, which is null if it has never been one. Only recoveries
 	// read it, and release 0.4.0 leaves it out.
 	Mirror json.RawMessage `json:",omitempty"`
 }
 
-// Pin describes a Saved.
+// Pin refers to a Saved in the bucket, and summarizes it.
 type Pin struct {
 	Name       string `json:",omitempty"` // in the partition's folder; empty if it has none
 	Term       uint64 `json:",omitempty"`
@@ -164,7 +167,7 @@ type Pin struct {
 	Tiered     bool   `json:",omitempty"`
 }
 
-// Pin describes s, which has that name.
+// Pin returns the Pin for s, which is stored under name.
 func (s *Saved) Pin(name string) Pin {
 	return Pin{Name: name, Term: s.Term, End: s.List.End, Bytes: s.List.Bytes(), Tiered: s.List.Mode == Tiered}
 }

@@ -1,5 +1,6 @@
-// Package objformat defines what a cluster keeps in its bucket, and reads it. It needs no node, so the
-// command line uses it too. docs/internals/bucket.md gives the rules for writing and deleting.
+// Package objformat defines and reads the layout of a cluster's data in object storage. It does not
+// depend on a running node, so the CLI uses it too. docs/internals/bucket.md gives the rules for
+// writing and deleting.
 //
 //	owner/EPOCH-CLUSTER         the cluster with the highest epoch may write (Owner)
 //	owner/run-EPOCH-DIR-NONCE   the process that runs on a data directory (Owner.Runs)
@@ -9,7 +10,7 @@
 //	backups/ID.begun            a backup exists while this does (Backup)
 //	backups/ID.done-BYTES       its Manifest; ID.failed has the reason in its place
 //	backups/ID.kept             no schedule deletes it
-//	backups/ID.moment-BYTES     that Manifest is the cluster at one moment
+//	backups/ID.moment-BYTES     that Manifest is point-in-time consistent
 //	backups/ID.lacks-BYTES      the topics that it lacks, because they were deleted meanwhile
 //	deleted/TOPIC               a deleted topic, until its objects go (Deleted)
 //	topics/TOPIC/PARTITION/     a Folder:
@@ -18,6 +19,6 @@
 //	  lists/VERSION             a committed List (Saved)
 //	  pins/ID.VERSION-SERIAL    the same for a backup, which may add objects of its own
 //
-// Every read is checked against a sum that is kept elsewhere: a list has the CRCs of its pages and
-// indexes, and an index has the sums of its batches.
+// Every read is checked against a checksum that is kept elsewhere: a list has the CRCs of its pages
+// and indexes, and an index has the checksums of its batches.
 package objformat

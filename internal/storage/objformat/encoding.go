@@ -13,8 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
 
-// ErrDamaged is matched by the errors for bytes that are not those that were written.
-var ErrDamaged = errors.New("the object is damaged")
+// ErrDamaged is matched by the errors for corrupt objects.
+var ErrDamaged = errors.New("the object is corrupt")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -48,7 +48,7 @@ type decoder struct {
 
 func (d *decoder) require(ok bool) bool {
 	if !ok && d.err == nil {
-		d.b, d.err = nil, fmt.Errorf("%w: it is cut short, or contradicts itself", ErrDamaged)
+		d.b, d.err = nil, fmt.Errorf("%w: it is truncated or inconsistent", ErrDamaged)
 	}
 	return d.err == nil
 }
@@ -87,7 +87,8 @@ func (d *decoder) objects() (all []Object) {
 	return all
 }
 
-// rereads is how often bytes are read that fail their check. They may have changed on the way.
+// rereads is the number of attempts to read bytes that fail verification. They may have been
+// corrupted in transit.
 const rereads = 3
 
 // get reads bytes, and returns what decode makes of them.

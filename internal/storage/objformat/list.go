@@ -20,7 +20,7 @@ type Object struct {
 	Bytes  int64 // of the batches
 	Sum    int64 // total of record.Sum over them; 0 for a page
 	Newest int64 // their largest timestamp, in ms since 1970, or -1
-	Aged   int64 // what retention goes by: Newest, or else the time of the upload
+	Aged   int64 // the timestamp that retention uses: Newest, or else the upload time
 	// TailBytes and TailCRC describe the index, or the whole page.
 	TailBytes, TailCRC int64
 }
@@ -48,7 +48,7 @@ func (o Object) Name() string {
 	return Records + name
 }
 
-// ParseName returns the fields that a name has. ok is false for a foreign name.
+// ParseName returns the fields that a name has. ok is false for a name in any other format.
 func ParseName(name string) (o Object, ok bool) {
 	_, rest, _ := strings.Cut(name, "/")
 	_, err := fmt.Sscanf(rest, nameForm, &o.From, &o.To, &o.Level, &o.Version, &o.Nonce)

@@ -15,8 +15,8 @@ import (
 
 // index follows the batches of an object. Without it, the object is a segment in Kafka's format.
 type index struct {
-	// marks are the borders of chunks, which are downloaded and checked one by one. There is at
-	// least one mark, and the last one has the offset behind the last batch.
+	// marks are the boundaries of chunks, which are downloaded and checked one by one. There is at
+	// least one mark, and the last one has the offset after the last batch.
 	marks []seal.Mark
 	// aborted has all aborted transactions that overlap the object, also if their markers follow.
 	aborted []seal.Aborted
@@ -31,7 +31,7 @@ func Finish(batches []byte, from, to int64, aborted []seal.Aborted, chunkBytes i
 	err := record.Each(batches, func(h record.Header, b []byte) error {
 		newest := h.MaxTimestamp
 		if doubtful {
-			newest, _ = seal.Newest(h, b, true) // The header counts for unreadable records.
+			newest, _ = seal.Newest(h, b, true) // If the records are unreadable, the header's timestamp is used.
 		}
 		marks[0].Offset, at = min(marks[0].Offset, h.BaseOffset), at.After(h, newest)
 		if at.Pos-marks[len(marks)-1].Pos >= chunkBytes || at.Pos == int64(len(batches)) {

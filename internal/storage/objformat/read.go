@@ -8,7 +8,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/seal"
 )
 
-// Batches are the answer to a read.
+// Batches is the result of a read.
 type Batches struct {
 	// Bytes has whole, checked batches. The cache shares them, so the caller must not change them.
 	Bytes []byte
@@ -93,12 +93,12 @@ func (v View) readAhead(offset int64) {
 		} else if err == errNoRoom {
 			return
 		} else {
-			left -= int(o.Bytes >> 20) // about its chunks
+			left -= int(o.Bytes >> 20) // roughly its number of chunks
 		}
 		offset = o.To
 	}
 	if o, err := v.At(offset); err == nil {
-		_, _ = v.index(o) // Its chunks can then be asked for without a round trip before.
+		_, _ = v.index(o) // Prefetching the index saves a round trip before its chunks are read.
 	}
 }
 

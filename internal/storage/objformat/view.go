@@ -10,7 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/seal"
 )
 
-// View reads the objects of one list. Its methods return a *Coming unless all that they need is in
+// View reads the objects of one list. Its methods return a *Pending unless all that they need is in
 // the cache; see Waiting.
 type View struct {
 	Cache  *Cache
@@ -39,7 +39,7 @@ func (v View) get(r request) (any, error) {
 		again, stop := clock.After(v.Cache.clock, failureTime/2)
 		clock.Select(v.Cache.clock, ended, again, v.ctx.Done())
 		if stop(); v.ctx.Err() != nil {
-			return nil, fmt.Errorf("waiting for the bucket: %w", v.ctx.Err())
+			return nil, fmt.Errorf("waiting for object storage: %w", v.ctx.Err())
 		}
 	}
 }
@@ -99,8 +99,9 @@ func (v View) Each(visit func(Object) error) error {
 // probes is how many objects Present asks for at a time.
 const probes = 8
 
-// Present returns how far the bucket has the listed offsets [from, to), and why it is not further.
-// An object counts if its index and its pages have just been read.
+// Present returns the offset up to which the bucket has the listed offsets [from, to), and the
+// error that stopped the check there. An object counts as present if its index and its pages were
+// read recently.
 func (v View) Present(from, to int64) (end int64, err error) {
 	end, v.proof = max(from, v.List.Start), true
 	for at, asked := end, 0; at < to && asked < probes; {
@@ -150,9 +151,9 @@ func (v View) Trimmed(start int64) (List, error) {
 	return l, err
 }
 
-// Retained returns the log start that retention asks for. The oldest objects go while they are
-// older than a time, in ms since 1970, or while the later ones have at least so many bytes. With an
-// error it returns how far it has come.
+// Retained returns the log start offset after retention. The oldest objects expire while they are
+// older than since, in ms since 1970, or while the remaining ones still have the given size in
+// bytes. With an error it returns the offset reached so far.
 func (v View) Retained(since, bytes int64) (start int64, err error) {
 	start, rest := v.List.Start, summary(v.List.Objects).Bytes
 	_, _, err = v.find(v.List.Objects, func(o Object) bool {

@@ -15,8 +15,8 @@ import (
 	"github.com/chronik-go/chronik/internal/base/throttle"
 )
 
-// Client is a Store that gives each request a deadline, repeats those that fail, and keeps to
-// rates. Its errors name the key. Set the exported fields before use.
+// Client is a Store that adds timeouts, retries and rate limits to another Store. Its errors name
+// the key. Set the exported fields before use.
 type Client struct {
 	Store Store
 	Clock clock.Clock
@@ -37,7 +37,7 @@ type Client struct {
 
 const attempts = 4
 
-// Put implements Store. Repetitions have the same bytes, so it does not matter which one wins.
+// Put implements Store. Retries have the same bytes, so it does not matter which one wins.
 func (c *Client) Put(ctx context.Context, key string, data []byte) error {
 	if err := c.spend(ctx, c.Up, len(data)); err != nil {
 		return err
@@ -119,7 +119,7 @@ func (c *Client) try(ctx context.Context, what string, writes bool, size int64, 
 		if n == attempts || errors.Is(err, ErrMissing) || errors.Is(err, ErrRefused) {
 			return fmt.Errorf("%s: %w", what, err)
 		}
-		// Requests that have failed together are spread by their keys.
+		// Jitter derived from the key spreads out the retries of requests that failed together.
 		pause = timeout / 400 << n
 		pause += time.Duration(crc32.ChecksumIEEE([]byte(what))) % pause
 	}

@@ -17,8 +17,8 @@ import (
 // because a missing one may be a volume that is not mounted.
 type directory string
 
-// unfinished begins the names of files that are being written. A listing removes those that a crash
-// has left, after unfinishedLife.
+// unfinished is the name prefix of files that are being written. A listing removes those that a
+// crash has left, after unfinishedLife.
 const (
 	unfinished     = ".upload-"
 	unfinishedLife = 24 * time.Hour

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// variables returns the lookup of keys: the environment, or a profile of a file. The file is read
-// for each request, so that keys can change while a node runs.
+// variables returns a function that looks up credentials in the environment, or in a profile of a
+// file. The file is read for each request, so that credentials can be rotated while a node runs.
 func variables(file, profile string) (func(name string) string, error) {
 	if file == "" {
 		return os.Getenv, nil
@@ -25,7 +25,7 @@ func variables(file, profile string) (func(name string) string, error) {
 	return func(name string) string { return values[name] }, nil
 }
 
-// keyFile is a file of keys. It is either AWS's shared credentials or config file, or has the
+// keyFile is a credentials file. It is either AWS's shared credentials or config file, or has the
 // assignments of a shell or of systemd's EnvironmentFile.
 type keyFile struct {
 	profiles []string // in the file's order
@@ -65,7 +65,7 @@ func withoutKeyword(text, keyword string) string {
 	return strings.Join(words, " ")
 }
 
-// unquoted returns a value without its quotes, and without a comment behind it.
+// unquoted returns a value without its quotes, and without a comment after it.
 func unquoted(value string) string {
 	value = strings.TrimSpace(value)
 	if strings.HasPrefix(value, `"`) || strings.HasPrefix(value, "'") {

@@ -11,7 +11,7 @@ import (
 // behind, and that ends when the file system answers.
 type mount struct {
 	dir directory
-	// running has a value for each such goroutine. It bounds the threads that a hung mount takes.
+	// running is a semaphore for these goroutines. It limits the threads that a hung mount can block.
 	running chan struct{}
 }
 

@@ -1,7 +1,8 @@
-// Package objstore stores objects in S3, Google Cloud Storage, Azure Blob Storage or a directory.
+// Package objstore is the object storage client. It supports S3, Google Cloud Storage, Azure Blob
+// Storage and a directory.
 //
-// It needs little of a store: an object appears whole or not at all, and reads and listings show
-// every write that has been answered. There are no conditional writes and no multipart uploads.
+// It requires only that writes are atomic, and that reads and listings reflect every acknowledged
+// write. It uses no conditional writes and no multipart uploads.
 package objstore
 
 import (
@@ -17,7 +18,7 @@ type Store interface {
 	Put(ctx context.Context, key string, data []byte) error
 	// Get returns size bytes of an object from a position on. With size Whole it returns all bytes.
 	Get(ctx context.Context, key string, from, size int64) ([]byte, error)
-	// Delete removes an object. It is no error if there is none.
+	// Delete removes an object. It is not an error if there is none.
 	Delete(ctx context.Context, key string) error
 	// List returns a page of the names in a folder, ascending. The folder and the names of folders
 	// in it end with a slash. page is empty for the first one, and next is empty after the last.
@@ -32,7 +33,8 @@ var (
 	ErrMissing = errors.New("the object does not exist")
 	// ErrBusy says that the store asks for fewer requests.
 	ErrBusy = errors.New("the store throttles requests")
-	// ErrRefused says that a request fails until a person changes something.
+	// ErrRefused means that the request will keep failing until an operator intervenes, so it is not
+	// retried.
 	ErrRefused = errors.New("the store refuses the request")
 )
 

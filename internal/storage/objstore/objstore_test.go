@@ -92,7 +92,7 @@ func TestStoreS3(t *testing.T) {
 	keepsTheContract(t, open(t, "s3://tests/a/b", endpoint, keys, region))
 	refuses(t, open(t, "s3://absent", endpoint, keys, region), "does not exist: create it")
 	refuses(t, open(t, "s3://tests", endpoint, keys, "region=eu-west-1"), "the region is wrong")
-	refuses(t, open(t, "s3://tests", endpoint, buckettest.Keys(t, "AWS_ACCESS_KEY_ID=key", "AWS_SECRET_ACCESS_KEY=wrong"), region), "check the keys")
+	refuses(t, open(t, "s3://tests", endpoint, buckettest.Keys(t, "AWS_ACCESS_KEY_ID=key", "AWS_SECRET_ACCESS_KEY=wrong"), region), "check the credentials")
 
 	google := open(t, "gs://tests/google", endpoint, keys)
 	google.(*rest).dialect.(*s3).region = "us-east-1"
@@ -103,7 +103,7 @@ func TestStoreAzure(t *testing.T) {
 	endpoint, keys := buckettest.Azure(t)
 	keepsTheContract(t, open(t, "azblob://tests/a", endpoint, keys))
 	refuses(t, open(t, "azblob://absent", endpoint, keys), "does not exist: create it")
-	refuses(t, open(t, "azblob://tests/a", endpoint, buckettest.Keys(t, "AZURE_STORAGE_KEY=d3Jvbmc=")), "check the keys")
+	refuses(t, open(t, "azblob://tests/a", endpoint, buckettest.Keys(t, "AZURE_STORAGE_KEY=d3Jvbmc=")), "check the credentials")
 }
 
 func mock(t *testing.T, h http.HandlerFunc) string {
@@ -117,9 +117,9 @@ func TestAnswersAreExplained(t *testing.T) {
 		status     int
 		code, want string
 	}{
-		{400, "ExpiredToken", "renew the keys"},
+		{400, "ExpiredToken", "renew the credentials"},
 		{403, "RequestTimeTooSkewed", "clock differs"}, {301, "PermanentRedirect", "region=eu-north-1"}, {503, "SlowDown", "throttles"},
-		{403, "QuotaExceeded", "is full"}, {404, "", "bucket does not exist"}, {500, "InternalError", "has failed"}, {200, "", "no listing"},
+		{403, "QuotaExceeded", "is full"}, {404, "", "bucket does not exist"}, {500, "InternalError", "has failed"}, {200, "", "did not return a bucket listing"},
 	} {
 		at := mock(t, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("X-Amz-Bucket-Region", "eu-north-1")
@@ -134,7 +134,7 @@ func TestAnswersAreExplained(t *testing.T) {
 func TestBadURLsAreRefusedWithoutTheirSecrets(t *testing.T) {
 	local := "?endpoint=http://127.0.0.1:1&" + buckettest.Keys(t)
 	for address, want := range map[string]string{
-		"bucket": "not a URL", "s3://key:hush@b" + local: "no keys: they come", "s3://b" + local + "&secret=hush": "unknown parameter",
+		"bucket": "not a URL", "s3://key:hush@b" + local: "no credentials: they come", "s3://b" + local + "&secret=hush": "unknown parameter",
 		"s3://b/../x" + local: "only letters", "s3://b:9000" + local: "endpoint=", "s3://b?endpoint=127.0.0.1": "must have the form",
 		"file://x/y": "file:///", "s3://b" + local: "needs AWS_ACCESS_KEY_ID", "azblob://b" + local + "&account=a": "needs AZURE_STORAGE_KEY",
 	} {

@@ -30,9 +30,9 @@ var options = map[string][]string{
 //	azblob://CONTAINER/PREFIX?account=ACCOUNT
 //	file:DIRECTORY
 //
-// docs/tiered.md describes the further parameters. Keys come from the environment,
-// unless the parameter credentials names a file, or is "instance". Only then is a metadata service
-// asked. Errors do not repeat the URL, into which a user may have put a secret.
+// docs/tiered.md describes the further parameters. Credentials come from the environment, unless
+// the parameter credentials names a file, or is "instance". Only then is a metadata service asked.
+// Errors do not repeat the URL, into which a user may have put a secret.
 func Open(address string) (Store, error) {
 	u, err := url.Parse(address)
 	if err != nil || options[u.Scheme] == nil {
@@ -40,7 +40,7 @@ func Open(address string) (Store, error) {
 	}
 	q, err := url.ParseQuery(u.RawQuery)
 	if err != nil || u.User != nil {
-		return nil, errors.New("the URL must have the form scheme://bucket/prefix?name=value, and no keys: they come from the environment")
+		return nil, errors.New("the URL must have the form scheme://bucket/prefix?name=value, and no credentials: they come from the environment")
 	}
 	for name := range q {
 		if !slices.Contains(options[u.Scheme], name) {
@@ -59,7 +59,8 @@ func Open(address string) (Store, error) {
 	}
 	r := newREST(trust, strings.TrimLeft(strings.TrimRight(u.Path, "/")+"/", "/"))
 	if !bucketName.MatchString(u.Host) || !prefixForm.MatchString(r.prefix) {
-		return nil, errors.New("the bucket's name and the prefix may have only letters, digits, '.', '_' and '-'; another server is named by ?endpoint=https://host:port")
+		return nil, errors.New("the bucket's name and the prefix may have only letters, digits, '.', '_' and '-'; " +
+			"to use another server, add ?endpoint=https://host:port")
 	}
 	if q.Has("endpoint") {
 		if r.base, err = bucketURL(q.Get("endpoint"), u.Host, q.Get("addressing")); err != nil {
@@ -77,8 +78,8 @@ const ofInstance = "instance"
 
 func noKeys(names, file string) error {
 	if file != "" {
-		return fmt.Errorf("no keys for the bucket: %s needs %s as lines NAME=VALUE, in the chosen profile if it has any; "+
+		return fmt.Errorf("no credentials for the bucket: %s needs %s as lines NAME=VALUE, in the chosen profile if it has any; "+
 			"CSV, JSON and single sign-on are not read", file, names)
 	}
-	return fmt.Errorf("no keys for the bucket: set %s in the environment, or in a file that the URL names with credentials=FILE", names)
+	return fmt.Errorf("no credentials for the bucket: set %s in the environment, or in a file that the URL names with credentials=FILE", names)
 }

@@ -34,7 +34,7 @@ type dialect interface {
 	sign(req *http.Request) error
 }
 
-// maxObject bounds the bytes of an answer.
+// maxObject limits the size of a response body, in bytes.
 const maxObject = 1 << 30
 
 func newREST(trust *tls.Config, prefix string) *rest {
@@ -99,7 +99,7 @@ func (r *rest) List(ctx context.Context, folder, page string) (names []string, n
 	err = xml.Unmarshal(body, &got)
 	next = cmp.Or(got.NextContinuationToken, got.NextMarker)
 	if kind := got.XMLName.Local; err != nil || kind != "ListBucketResult" && kind != "EnumerationResults" || got.IsTruncated && next == "" {
-		return nil, "", fmt.Errorf("%s answers with no listing of a bucket: check the endpoint", r.base)
+		return nil, "", fmt.Errorf("%s did not return a bucket listing: check the endpoint", r.base)
 	}
 	for _, key := range slices.Concat(got.Keys, got.Prefixes, got.Blobs, got.BlobPrefixes) {
 		if name, ok := strings.CutPrefix(key, r.prefix+folder); ok && name != "" {
@@ -126,7 +126,7 @@ func (r *rest) do(ctx context.Context, method, path string, h http.Header, data 
 	}
 	resp, err := r.client.Do(req)
 	if untrusted, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return nil, fmt.Errorf("%s: %w: if a private authority has signed it, put ca=FILE into the URL", r.base, untrusted)
+		return nil, fmt.Errorf("%s: %w: if a private CA has signed it, put ca=FILE into the URL", r.base, untrusted)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("no answer from %s: %w", r.base, errors.Unwrap(err)) // The whole URL may have a token.
@@ -143,8 +143,9 @@ func (r *rest) do(ctx context.Context, method, path string, h http.Header, data 
 	return body, err
 }
 
-// loan is a request's body that is not read after Close. The transport may go on reading after an
-// early answer, when the caller uses the memory again.
+// borrowedBody is a request body that stops reading the caller's buffer at Close. The HTTP
+// transport may keep reading after an early response, when the caller is already reusing the
+// buffer.
 type loan struct {
 	mu   sync.Mutex
 	data []byte
@@ -168,11 +169,11 @@ func (l *loan) Close() error {
 	return nil
 }
 
-// maxSkew is the difference of clocks from which on a refusal is blamed on it. Stores allow 15
+// maxSkew is the clock skew above which a rejected request is attributed to skew. Stores allow 15
 // minutes.
 const maxSkew = 10 * time.Minute
 
-// explain turns an answer that is no success into an error with a remedy.
+// explain turns an unsuccessful response into an error with a suggested action.
 func explain(resp *http.Response) error {
 	var e struct{ Code, Message, Region string }
 	_ = xml.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(&e) // The status is enough.
@@ -190,7 +191,7 @@ func explain(resp *http.Response) error {
 	case status >= 500, status == http.StatusRequestTimeout, e.Code == "RequestTimeout", e.Code == "BadDigest", e.Code == "Md5Mismatch":
 		return fmt.Errorf("the store has failed (%s)", said)
 	case e.Code == "ExpiredToken", e.Code == "InvalidToken":
-		remedy = "renew the keys and their session token"
+		remedy = "renew the credentials and their session token"
 	case strings.HasPrefix(e.Code, "KMS."):
 		remedy = "check the KMS key: it must be enabled, and in the bucket's region"
 	case status == http.StatusRequestedRangeNotSatisfiable:
@@ -202,9 +203,9 @@ func explain(resp *http.Response) error {
 	case status == http.StatusMovedPermanently, e.Code == "AuthorizationHeaderMalformed":
 		remedy = fmt.Sprintf("the region is wrong: put region=%.40s into the URL", cmp.Or(e.Region, resp.Header.Get("X-Amz-Bucket-Region"), "REGION"))
 	case status == http.StatusForbidden, status == http.StatusUnauthorized:
-		remedy = "check the keys, and their rights to get, put, delete and list below the prefix"
+		remedy = "check the credentials, and their permissions to get, put, delete and list below the prefix"
 		if e.Code == "AccessDenied" && resp.Request.Method == http.MethodPut {
-			remedy += "; if an S3 bucket's policy demands encryption, put sse=AES256 or sse=aws:kms into the URL"
+			remedy += "; if an S3 bucket's policy requires encryption, put sse=AES256 or sse=aws:kms into the URL"
 		}
 	}
 	return fmt.Errorf("%w (%s): %s", ErrRefused, said, remedy)

@@ -36,7 +36,7 @@ func (r *rest) speakS3(name string, q url.Values, google bool) (err error) {
 	case google:
 		d.region, r.base = "auto", cmp.Or(r.base, "https://storage.googleapis.com/"+name)
 	case !bucketName.MatchString(d.region):
-		return fmt.Errorf("%q is no region", d.region)
+		return fmt.Errorf("%q is not a valid region", d.region)
 	case r.base == "":
 		if r.base, err = amazonURL(name, d.region, q.Get("addressing")); err != nil {
 			return err

@@ -8,18 +8,19 @@ import (
 )
 
 // combineFrom is the size in bytes from which on the CRC in a batch's header is used. That takes a
-// quarter of the time that summing so many bytes takes. Below 2 KiB it takes longer
+// quarter of the time that checksumming that many bytes takes. Below 2 KiB it takes longer
 // (BenchmarkChecksum).
 const combineFrom = 8 << 10
 
 // Checksum returns the CRC-32C of b. If b consists of whole batches, it does not read the large
 // ones, because their headers have the CRC of all but their first 21 bytes. Anything else is
-// summed. It allocates nothing.
+// checksummed in full. It allocates nothing.
 //
-// The batches must have been checked before. If one was damaged in memory since then, the result is
-// the sum that its bytes should have. So a reader that compares it with the bytes finds the damage.
+// The batches must have been checked before. If one was corrupted in memory since then, the result
+// is the checksum that its bytes should have. So a reader that compares it with the bytes finds the
+// corruption.
 func Checksum(b []byte) uint32 {
-	sum, summed := uint32(0), 0 // sum is that of b[:summed]
+	sum, summed := uint32(0), 0 // sum is the CRC of b[:summed]
 	for at := 0; at < len(b); {
 		n := wholeBatch(b[at:])
 		if n == 0 {

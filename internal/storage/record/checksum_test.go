@@ -61,7 +61,7 @@ func FuzzChecksum(f *testing.F) {
 	})
 }
 
-// Whoever reads a batch that was damaged in memory must find that.
+// Whoever reads a batch that was corrupted in memory must find that.
 func TestChecksumIsThatOfTheSoundBytes(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 7))
 	large := combineFrom + 100

@@ -1,4 +1,4 @@
-// Package record reads, checks and builds Kafka record batches of format v2 (KIP-98). Producers
+// Package record parses, validates and builds Kafka record batches of format v2 (KIP-98). Producers
 // send batches, Raft replicates them, and segments store them. Nothing here does I/O, starts
 // goroutines or keeps its arguments.
 //

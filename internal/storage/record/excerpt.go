@@ -31,7 +31,7 @@ func Excerpt(batches []byte, from int64, left *int) ([]byte, error) {
 			more, err = appendExcerpt(out, h, batches[:h.Size()], from, left)
 		}
 		if err != nil {
-			if len(out) > 0 || errors.Is(err, ErrTruncated) { // an answer to Fetch may end inside a batch
+			if len(out) > 0 || errors.Is(err, ErrTruncated) { // a Fetch response may end inside a batch
 				break
 			}
 			return nil, err

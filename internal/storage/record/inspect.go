@@ -221,8 +221,8 @@ func parseInfo(b []byte, to *survey) (info recordInfo, ok bool) {
 	return info, at == len(b)
 }
 
-// past returns the position behind the n bytes at the position at, or -1 if b has fewer. A length
-// of -1 is null and has no bytes. If at is -1, the result is -1.
+// past returns the position after the n bytes at the position at, or -1 if b has fewer. A length of
+// -1 is null and has no bytes. If at is -1, the result is -1.
 func past(b []byte, at int, n int64) int {
 	if at < 0 || n < -1 || n > int64(len(b)-at) {
 		return -1
@@ -230,7 +230,7 @@ func past(b []byte, at int, n int64) int {
 	return at + int(max(n, 0))
 }
 
-// varint reads the number at a position and returns the position behind it, or -1 if there is no
+// varint reads the number at a position and returns the position after it, or -1 if there is no
 // number. If at is -1, that is -1 as well.
 func varint(b []byte, at int) (int64, int) {
 	if next := at + 1; at >= 0 && next < len(b) { // most numbers have one byte or two

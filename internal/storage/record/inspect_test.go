@@ -219,7 +219,8 @@ func TestDecompressionSharesItsMemory(t *testing.T) {
 func clientBatches() (out [][]byte) {
 	c := batchgen.Plain()
 	for i := range 3 {
-		c.Records = append(c.Records, batchgen.Record{Key: []byte("k"), Value: []byte(strings.Repeat("v", i)), Time: int64(1000 - i), Headers: []batchgen.RecordHeader{{Key: "h"}}})
+		c.Records = append(c.Records, batchgen.Record{Key: []byte("k"), Value: []byte(strings.Repeat("v", i)),
+			Time: int64(1000 - i), Headers: []batchgen.RecordHeader{{Key: "h"}}})
 	}
 	for _, s := range batchgen.Shapes() {
 		if b := s.Batch(c); len(b) >= BatchOverhead {

@@ -1,6 +1,6 @@
 package record
 
-// UnknownLag stands for a lag that can't be told.
+// UnknownLag means that the lag can't be determined.
 const UnknownLag = -1
 
 // Lag returns how many offsets a consumer group is behind in a partition that has the offsets

@@ -59,7 +59,7 @@ func ParseMarker(batch []byte) (Marker, error) {
 	err = Records(batch, MaxInflated, func(r Record) error {
 		be := binary.BigEndian
 		if len(r.Key) < 4 || len(r.Value) < 6 || be.Uint16(r.Key[2:]) > 1 {
-			return fmt.Errorf("%w: a control record that is no transaction marker", ErrInvalid)
+			return fmt.Errorf("%w: a control record that is not a transaction marker", ErrInvalid)
 		}
 		m.Commit, m.CoordinatorEpoch = be.Uint16(r.Key[2:]) == 1, int32(be.Uint32(r.Value[2:]))
 		for _, x := range r.Headers {

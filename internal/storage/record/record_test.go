@@ -366,7 +366,7 @@ func TestRecompressBetweenAllCodecs(t *testing.T) {
 	}
 }
 
-// Every level that Kafka accepts gives sound batches. The highest level of a codec compresses
+// Every level that Kafka accepts gives valid batches. The highest level of a codec compresses
 // better than its fastest one. 0 stands for the codec's default.
 func TestRecompressAtEveryLevel(t *testing.T) {
 	long.OneThread(t)

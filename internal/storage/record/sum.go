@@ -1,11 +1,11 @@
 package record
 
-// Sum returns a 64-bit hash of a batch and its place in the log. It covers the base offset, length,
-// leader epoch and CRC, which together determine every byte of a sound batch.
+// Sum returns a 64-bit hash of a batch and its position in the log. It covers the base offset,
+// length, leader epoch and CRC, which together determine every byte of an intact batch.
 //
-// To compare ranges of logs, add the sums of their batches (mod 2⁶⁴). The order of the batches
-// counts although sums are added, because each sum covers the offset. The sum of a range is the
-// difference of the running totals at its ends, regardless of the total's initial value.
+// To compare ranges of logs, add the checksums of their batches (mod 2⁶⁴). The total still depends
+// on the order of the batches, because each checksum covers the offset. The checksum of a range is
+// the difference of the running totals at its ends, regardless of the total's initial value.
 func Sum(h Header) uint64 {
 	x := mix(uint64(h.BaseOffset) + offsetSalt)
 	x = mix(x ^ lengthAndCRC(h))

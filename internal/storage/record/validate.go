@@ -36,9 +36,9 @@ func CheckHeader(b []byte) (Header, error) {
 	return h, nil
 }
 
-// Validate checks that b is exactly one whole, sound batch as a producer may send it, or a control
-// batch: format, length, CRC-32C, a known codec, at least one record, and as many records as the
-// offsets say. Inspect checks the records. Validate allocates nothing unless it fails.
+// Validate checks that b is exactly one complete, valid batch as a producer may send it, or a
+// control batch: format, length, CRC-32C, a known codec, at least one record, and as many records
+// as the offsets say. Inspect checks the records. Validate allocates nothing unless it fails.
 //
 // Errors are ErrEmpty, ErrTruncated, ErrMagic, ErrCorrupt, ErrMultiple and ErrInvalid. The caller
 // decides whether a client may send control batches or this timestamp type.
@@ -50,8 +50,8 @@ func Validate(b []byte) (Header, error) {
 	return h, err
 }
 
-// ValidateOffsets is Validate for a batch that may have a producer but no sequence number, as the
-// offsets have that a consumer group commits in a transaction.
+// ValidateOffsets is Validate for a batch that may have a producer but no sequence number, such as
+// a transactional offset commit.
 func ValidateOffsets(b []byte) (Header, error) {
 	h, err := Check(b)
 	if err != nil {
@@ -89,7 +89,7 @@ func checkShape(b []byte) (Header, error) {
 	if len(b) == 0 {
 		return Header{}, ErrEmpty
 	}
-	// Messages of the formats before v2 have the magic at the same place and may be shorter than a
+	// Messages of the formats before v2 have the magic at the same position and may be shorter than a
 	// v2 header. So the format is checked first: a client that sends such a message should get an
 	// error about the format, not about missing bytes.
 	if len(b) > posMagic && b[posMagic] != MagicV2 {

@@ -38,7 +38,7 @@ const (
 type zstdSource struct {
 	src  []byte
 	pos  int
-	end  int  // where the frame at pos ends; the bytes behind have not been examined
+	end  int  // where the frame at pos ends; the bytes after have not been examined
 	at   int  // position of a window descriptor that is replaced, -1 if none is
 	with byte // its replacement
 	// widest is the largest window that the decoder sees.

@@ -15,13 +15,13 @@ import (
 // the first of them is committed, the log links that file as its next segment. Uncommitted batches
 // may follow the segment's end in the file, where no reader looks. If the next batches are not the
 // next ones of the extent, the segment takes the file over. If the write-ahead log does not allow
-// that yet, the segment ends, and a later flush cuts the file (segment.own).
+// that yet, the segment ends, and a later flush truncates the file (segment.own).
 
 // Append adds committed batches, whose CRCs the caller has checked. They must continue the log,
 // with gaps only below the offset given to AllowHoles. Otherwise Append returns a *SequenceError
 // and writes nothing. Readers see the batches at once, and Append keeps no reference to them.
 //
-// at is their place in an extent, or zero. doubtful says that their leader may not have compared
+// at is their location in an extent, or zero. doubtful says that their leader may not have compared
 // the timestamps in the headers with the records.
 //
 // If the disk is full, some of the batches may have been added: append those from State.End on
@@ -35,7 +35,7 @@ func (l *Log) Append(batches []byte, at extent.Place, doubtful bool) error {
 
 // AppendFetched is Append for batches from another replica, which has no others below the offset
 // end. The log ends there afterwards, or later. The first batch of an empty log may begin below the
-// log start. The batches must leave space for committed ones (files.Cache.SetRoom).
+// log start. The batches must leave space for committed ones (files.Cache.SetCapacityCheck).
 func (l *Log) AppendFetched(batches []byte, end int64) error {
 	if err := l.env.Files.HasRoom(l.dir, int64(len(batches)), false); err != nil {
 		return err
@@ -49,8 +49,9 @@ func (l *Log) AppendFetched(batches []byte, end int64) error {
 // AllowHoles prepares the log for batches from a compacted log, by raising Holes and Horizon (see
 // manifest.Cleaning).
 //
-// Such batches never go into a segment that a start continues. After a crash another replica might
-// supply other ones, and two different pages would be valid at one place of the seal.
+// Such batches never go into a segment that stays active across a restart. After a crash another
+// replica might supply different batches, and two different pages would then be valid at the same
+// position of the segment index.
 func (l *Log) AllowHoles(holes, horizon int64) {
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
@@ -128,7 +129,8 @@ func (a *appender) run(batches []byte, end int64) error {
 }
 
 // mayResume checks the open block that an earlier process has left, so that no new batch joins a
-// damaged one. Log.appendMu is held. The block's borders are in memory, so no seal is rebuilt.
+// corrupt one. Log.appendMu is held. The block's boundaries are in memory, so no segment index is
+// rebuilt.
 func (s *segment) mayResume(l *Log) bool {
 	s.resumed = false
 	r := view{log: l, segs: []*segment{s}}.reader(s.row.Base)
@@ -179,7 +181,7 @@ func (a *appender) link() bool {
 		a.s, s.extent = s, a.at.File
 	} else if !l.linkWarned {
 		l.linkWarned = true
-		l.env.Logger.Warn("records are written twice, because their file can't have a second name", "file", a.at.File.Name(), "name", l.dir, "error", err)
+		l.env.Logger.Warn("records are written twice, because their file can't be hard-linked", "file", a.at.File.Name(), "name", l.dir, "error", err)
 	}
 	return err == nil
 }
@@ -189,7 +191,7 @@ func (a *appender) write(batches []byte) (n int, err error) {
 	if s := a.s; s != nil {
 		if n = a.fits(batches); n > 0 || len(batches) == 0 {
 			err := s.log.Write(false, batches[:n], s.row.End.Pos)
-			if files.DiskFull(err) { // Kafka's tools would stumble over a part of a batch
+			if files.DiskFull(err) { // Kafka's tools would fail on a partial batch
 				return 0, cmp.Or(s.log.Truncate(s.row.End.Pos), err)
 			}
 			if !a.log.flag(s, badTail(&s.log, s.row.End.Pos, err)) {
@@ -202,7 +204,7 @@ func (a *appender) write(batches []byte) (n int, err error) {
 	}
 	n = a.fits(batches)
 	if err = a.s.log.Write(true, batches[:n], 0); err != nil {
-		_ = a.s.remove() // or the next start does
+		_ = a.s.remove() // otherwise the next startup removes it
 	}
 	return n, err
 }
@@ -245,7 +247,7 @@ func (s *segment) maxAge(cfg Config) int64 {
 	return (cfg.SegmentAge - time.Duration(s.row.ID%uint64(jitter))).Milliseconds()
 }
 
-// publish shows readers the batches that lie behind the segment's end in its file, and a gap up to
+// publish shows readers the batches that lie after the segment's end in its file, and a gap up to
 // the offset end. A new segment joins the log only here, so a failed write leaves no empty one.
 func (a *appender) publish(batches []byte, end int64) {
 	l, s := a.log, a.s
@@ -284,7 +286,7 @@ func (a *appender) publish(batches []byte, end int64) {
 	}
 }
 
-// CloseOld closes the active segment if its first batch is older than segment.ms, so that it can be
+// CloseOld rolls the active segment if its first batch is older than segment.ms, so that it can be
 // compacted, and reports whether it has done so. If that batch's timestamp is missing or in the
 // future, the time counts since this process made or found the segment.
 //

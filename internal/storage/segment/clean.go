@@ -12,8 +12,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/seal"
 )
 
-// Clean begins a pass of compaction; a log has one at a time. The pass exchanges segments in
-// memory, and each checkpoint makes durable how far it has come. The errors of its steps are
+// Clean begins a compaction pass; a log has one at a time. The pass exchanges segments in memory,
+// and each checkpoint makes durable how far it has come. The errors of its steps are
 // *files.DamageError, *files.IOError, ErrClosed, and ErrReplaced after a repair: then begin another
 // pass.
 func (l *Log) Clean(o compact.Options) *compact.Pass {
@@ -29,14 +29,14 @@ func (l *Log) Clean(o compact.Options) *compact.Pass {
 	return compact.Begin(c, able.From, able.To, held.unread, o)
 }
 
-// cleaning is the compact.Log of one pass. It skips the blocks below the log start, whose damage
-// nothing repairs.
+// cleaning is the compact.Log of one pass. It skips the blocks below the log start, whose
+// corruption nothing repairs.
 type cleaning struct {
 	log     *Log
 	sources []*segment
 	sealed  []compact.Segment
 
-	// These are the log's when the pass began.
+	// These fields are copied from the log when the pass begins.
 	repairs      int
 	held         stall
 	start, limit int64 // the log start and segment.bytes
@@ -216,7 +216,8 @@ func (p *replacement) Commit(holes int64) (size int64, swapped bool, err error) 
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	// After a trim the new file would bring back bytes that retention has freed.
+	// If the log start has passed a source, the new file would bring back bytes that retention has
+	// freed.
 	if l.repairs != c.repairs || c.sources[p.first].omittedBy != 0 {
 		return 0, false, ErrReplaced
 	}

@@ -164,7 +164,7 @@ func TestRecordsWithoutAKeyGo(t *testing.T) {
 }
 
 // A pass holds the keys of a small batch back until its end, and reads a large batch twice. Either
-// way each key of a sound batch replaces older records, and no key of a malformed one does.
+// way each key of an intact batch replaces older records, and no key of a malformed one does.
 func TestKeysOfSmallAndLargeBatches(t *testing.T) {
 	long.OneThread(t)
 	for _, n := range []int64{2, 4095, 4096, 4097, 10_000} {

@@ -15,7 +15,7 @@ type Config struct {
 	SegmentJitter  time.Duration // segment.jitter.ms: a segment may end earlier than SegmentAge by up to this much
 	RetentionBytes int64         // retention.bytes; 0 keeps nothing, a negative number everything
 	RetentionAge   time.Duration // retention.ms; 0 keeps nothing, a negative number everything
-	Scheduled      time.Duration // timestamps up to this far ahead are meant so, and cause no warning
+	Scheduled      time.Duration // timestamps up to this far in the future are intentional, and cause no warning
 }
 
 // WithDefaults returns c with defaults in the place of zeros.

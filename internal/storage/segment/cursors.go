@@ -36,7 +36,7 @@ func (c *cursors) resume(r *reader, offset int64) {
 	}
 }
 
-// put notes that a fetch has brought r from a mark to its present place.
+// put notes that a fetch has brought r from a mark to its current position.
 func (c *cursors) put(r *reader, from seal.Mark) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -13,8 +13,9 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/seal"
 )
 
-// Damage is a flagged segment. It takes no more batches, and its sound blocks stay readable. The
-// flag goes with a repair, or when the scrubber finds all blocks sound.
+// Damage describes a segment that is flagged as corrupt. The segment accepts no more batches, and
+// its intact blocks stay readable. The flag is cleared by a repair, or when the scrubber finds all
+// blocks intact.
 type Damage struct {
 	From, To int64 // the segment's offsets at or above the log start
 	Cause    *files.DamageError
@@ -32,7 +33,7 @@ func (l *Log) Damage() (list []Damage) {
 	return list
 }
 
-// flag reports whether err is damage, and flags the segment if so.
+// flag reports whether err indicates corruption, and flags the segment if so.
 func (l *Log) flag(s *segment, err error) bool {
 	d := files.DamageOf(err)
 	if d == nil {
@@ -55,8 +56,9 @@ func isDamage(err error) bool {
 		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
-// badTail returns damage in place of err if a write or a cut at pos has failed because the disk
-// can't read the page there. As a failed write, that would stop the node again after every start.
+// badTail converts err to a corruption error if a write or truncation at pos failed because the
+// disk can't read the page there. If it were treated as a failed write, it would stop the node
+// again after every restart.
 func badTail(f *files.Slot, pos int64, err error) error {
 	if pos > 0 && errors.Is(err, syscall.EIO) && errors.Is(f.ReadFull(make([]byte, 1), pos-1), syscall.EIO) {
 		return &files.DamageError{File: f.Path(), Offset: pos - 1, Reason: "the disk can't read it", Err: err}
@@ -64,7 +66,8 @@ func badTail(f *files.Slot, pos int64, err error) error {
 	return err
 }
 
-// judge turns the failure of a read or a check into one of the reader's errors.
+// classifyError converts a failed read or verification into one of the reader's errors, and flags
+// the segment if it is corrupt.
 func (r *reader) judge(err error) error {
 	switch {
 	case files.DamageOf(err) != nil:
@@ -79,8 +82,8 @@ func (r *reader) judge(err error) error {
 	return err
 }
 
-// withSeal runs a lookup in the reader's index. If a page is unusable, it rebuilds the seal and
-// runs the lookup again. That ends, because rebuilt pages are in memory.
+// withSeal runs a lookup in the reader's index. If a page is unusable, it rebuilds the segment
+// index and runs the lookup again. That ends, because rebuilt pages are in memory.
 func (r *reader) withSeal(lookup func() error) error {
 	if err := r.awaitSeal(); err != nil {
 		return err
@@ -98,7 +101,7 @@ func (r *reader) withSeal(lookup func() error) error {
 	return nil
 }
 
-// renewSeal gives the reader a newer seal than the one that has failed with why.
+// renewSeal gives the reader a newer segment index than the one that has failed with why.
 func (r *reader) renewSeal(why error) error {
 	l, s := r.log, r.s
 	s.rebuildMu.Lock()
@@ -111,10 +114,10 @@ func (r *reader) renewSeal(why error) error {
 		if s.unsealable != nil {
 			return s.unsealable
 		}
-		l.env.Logger.Warn("rebuilding a seal from its segment", "file", s.seal.Path(), "reason", why)
+		l.env.Logger.Warn("rebuilding a segment index", "file", s.seal.Path(), "reason", why)
 		err := s.rebuildSeal(l)
 		if isDamage(err) {
-			s.unsealable = &files.DamageError{File: s.log.Path(), Reason: "its seal is unusable, and can't be rebuilt", Err: err}
+			s.unsealable = &files.DamageError{File: s.log.Path(), Reason: "its segment index is unusable, and can't be rebuilt", Err: err}
 		}
 		if err != nil {
 			return cmp.Or(s.unsealable, err)

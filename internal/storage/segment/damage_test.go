@@ -18,7 +18,7 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
-// fixture is a sound, stopped replica.
+// fixture is an intact, stopped replica.
 type fixture struct {
 	*replica
 	model  *model
@@ -159,7 +159,7 @@ func (f *fixture) damaged(running bool, faults ...fault) (*replica, []run) {
 	return r, lost
 }
 
-// survives checks the promise: the answers are right, appends go on, and a repair makes all sound.
+// survives checks the promise: the answers are right, appends go on, and a repair makes all intact.
 func (f *fixture) survives(r *replica, lost []run, peer *replica) error {
 	if err := f.model.compare(r.Log, lost...); err != nil {
 		return err

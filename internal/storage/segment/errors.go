@@ -7,7 +7,7 @@ import (
 
 // ErrReplaced says that a segment which was being rebuilt or compacted no longer exists: it was
 // deleted below the log start, it was replaced, or the log was emptied. It also says that another
-// program has removed or cut the new file.
+// program has removed or truncated the new file.
 var ErrReplaced = errors.New("segment: the segment was removed meanwhile")
 
 // ErrClosed says that a log was closed.

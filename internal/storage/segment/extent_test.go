@@ -72,7 +72,7 @@ func TestNoSegmentWritesToAnExtentThatHasNotEnded(t *testing.T) {
 	}
 }
 
-// The write-ahead log would take the entries that it reads for a follower to be damaged.
+// The write-ahead log would take the entries that it reads for a follower to be corrupt.
 func TestAReleasedExtentIsNotCutWhileItIsRead(t *testing.T) {
 	h, r := history(4, 1), newReplica(tiny, 0)
 	x := r.extent(h, 2)

@@ -30,8 +30,8 @@ type Checkpoint struct {
 // The manifest's start and end may lie above those of that state, because appends and catch-ups do
 // not wait for a flush. All of it is committed, so a replay skips what the log has already.
 //
-// A flush needs no space: on a full disk the pages of seals stay in memory. So retention can always
-// free some. A *files.DamageError says that the directory is lost.
+// A flush needs no space: on a full disk the pages of segment indexes stay in memory. So retention
+// can always free some. A *files.DamageError says that the directory is lost.
 func (l *Log) Flush() (*Checkpoint, error) {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
@@ -55,7 +55,7 @@ type flush struct {
 	newNames bool
 }
 
-// newPages are the pages that a segment's seal lacks on the disk.
+// newPages are the pages that a segment's index lacks on the disk.
 type newPages struct {
 	s     *segment
 	id    uint64
@@ -102,7 +102,8 @@ func (s *segment) unshare(l *Log) {
 	s.extent, s.dirty = nil, true
 }
 
-// collect takes the manifest, and the work that makes it true.
+// collect takes a snapshot of the manifest, and gathers what must be written and synced before that
+// manifest may be stored.
 func (f *flush) collect() {
 	l := f.log
 	l.mu.Lock()
@@ -160,8 +161,8 @@ func (f *flush) run() error {
 	return nil
 }
 
-// store writes and syncs pages. If the seal's file is lost, a new one gets them, and the first
-// reader of an earlier page rebuilds the rest.
+// store writes and syncs pages. If the segment index file is lost, a new one gets them, and the
+// first reader of an earlier page rebuilds the rest.
 func (f *flush) store(p newPages) error {
 	l, s, g := f.log, p.s, f.result.Geometry
 	first := p.pages[0].Number
@@ -205,14 +206,14 @@ func (f *flush) store(p newPages) error {
 	return nil
 }
 
-// discardSeal removes the seal's file, and reports whether it is gone. If the disk refuses that,
-// new pages stay in memory.
+// discardSeal removes the segment index file, and reports whether it is gone. If the disk refuses
+// that, new pages stay in memory.
 func (s *segment) discardSeal() bool {
 	s.seal.CloseIdle()
 	return removeFile(s.seal.FS(), s.seal.Path()) == nil
 }
 
-// Durable tells the log that no start will use a manifest older than c. It deletes the files that
+// Durable tells the log that no restart will use a manifest older than c. It deletes the files that
 // only older ones list. If that fails, the log stays usable, and the next call tries again.
 func (l *Log) Durable(c *Checkpoint) error {
 	l.flushMu.Lock()
@@ -259,7 +260,8 @@ func (l *Log) exchangeLocked(from, to int, by []*segment) {
 const writebackBytes = 256 << 10
 
 // Writeback asks the kernel to begin writing the appended bytes, so that the next Flush finds
-// little to do. It promises nothing. With unread, the bytes of earlier calls leave the page cache.
+// little to do. It guarantees nothing. With unread, the bytes of earlier calls leave the page
+// cache.
 func (l *Log) Writeback(unread bool) {
 	var from, to int64
 	l.mu.Lock()

@@ -15,20 +15,20 @@ import (
 type Inspected struct {
 	Row     manifest.Row
 	File    string
-	Batches int64    // sound ones from the log start on
-	Surplus int64    // bytes of the file behind the segment's end
-	BadSeal string   // the seal's file, if it is unusable and can be rebuilt
-	Damage  []Damage // runs of unreadable offsets; one is empty if its cause costs no offset
+	Batches int64    // intact ones from the log start on
+	Surplus int64    // bytes of the file after the segment's end
+	BadSeal string   // the segment index file, if it is unusable and can be rebuilt
+	Damage  []Damage // ranges of unreadable offsets; a range is empty if its cause affects no offset
 }
 
-// Inspect scrubs the log that m describes, and changes nothing. It judges the files as they are,
-// whatever the rows' flags say. renames has the present names of files that m calls otherwise.
-// Errors are *files.IOError.
+// Inspect scrubs the log that m describes, and changes nothing. It verifies the files as they are,
+// whatever the rows' flags say. renames has the current names of the files that m lists under other
+// names. Errors are *files.IOError.
 func Inspect(fsys vfs.FS, dir string, m *manifest.Manifest, renames map[string]string) ([]Inspected, error) {
 	disk := readOnly{fsys: fsys, renames: renames}
 	env := Env{Files: files.NewCache(disk, 0), Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler), Changed: func() {}}
-	env.NewID = func() uint64 { return 0 }  // no seal is stored
-	env.Alone = func() bool { return true } // so that the damaged offsets are named
+	env.NewID = func() uint64 { return 0 }  // no segment index is stored
+	env.Alone = func() bool { return true } // so that the corrupt offsets are named
 	l := &Log{env: env, dir: filepath.Clean(dir), head: *m}
 	defer l.Close()
 	var list []Inspected
@@ -72,7 +72,7 @@ func (x *Inspected) scrub(l *Log) error {
 	return nil
 }
 
-// add notes damage, if there is a cause. It joins adjacent runs.
+// add notes corruption, if there is a cause. It joins adjacent runs.
 func (x *Inspected) add(from, to int64, cause *files.DamageError) {
 	if cause == nil {
 		return

@@ -20,8 +20,8 @@ type Env struct {
 	Logger *slog.Logger
 	// NewID returns a random number. It must be safe for concurrent use.
 	NewID func() uint64
-	// Changed asks for a Flush and a durable checkpoint, also if no entry was applied since the
-	// last one: files wait for their deletion, compaction has progressed, a seal was rebuilt, or
+	// Changed asks for a Flush and a durable checkpoint, also if no entry was applied since the last
+	// one: files wait for their deletion, compaction has progressed, a segment index was rebuilt, or
 	// Damage has changed. It must neither block nor call the log.
 	Changed func()
 	// Alone reports whether the partition has no other replica: see upgrade.Survey. It must not
@@ -31,9 +31,9 @@ type Env struct {
 
 // Log is one replica's batches. It is safe for concurrent use.
 //
-// Damage is a *files.DamageError, and leaves the log usable. So does a full disk. After any other
-// failed write or sync the log has failed: appends and flushes keep returning that *files.IOError,
-// and reads continue.
+// Corruption is reported as a *files.DamageError, and leaves the log usable. So does a full disk.
+// After any other failed write or sync the log has failed: appends and flushes keep returning that
+// *files.IOError, and reads continue.
 //
 // Lock order: segment.rebuildMu, flushMu, appendMu, mu. mu is never held across I/O.
 type Log struct {
@@ -42,7 +42,7 @@ type Log struct {
 	cursors cursors
 	opaque  struct{ next, count atomic.Int64 } // see noteOpaque
 
-	sideFiles atomic.Bool // the directory has some of an older release
+	sideFiles atomic.Bool // the directory has side files of an older release (upgrade.IsSideFile)
 
 	flushMu      sync.Mutex // held while syncing or deleting files
 	parentSynced bool       // the directory's own name is durable
@@ -53,7 +53,7 @@ type Log struct {
 	cfg       Config
 	head      manifest.Manifest // without Rows; its Geometry never changes
 	segs      []*segment        // copied when one leaves, so that readers may keep the slice
-	retired   []*segment        // have left the log, but a start may still need their files
+	retired   []*segment        // have left the log, but a restart may still need their files
 	leftovers []string          // unlisted files that Open has found and not deleted; no segment gets their names
 	newNames  bool              // files were created since the directory was last synced
 	flushes   int64             // that have begun
@@ -150,7 +150,7 @@ func (l *Log) fail(err error) error {
 	return err
 }
 
-// Close closes the files without syncing them: the next start drops everything behind its manifest
+// Close closes the files without syncing them: the next start drops everything after its manifest
 // anyway. Close returns the files without readers. If the directory is about to be deleted,
 // files.Cache.Reuse may take them. Closing twice is fine.
 func (l *Log) Close() (free []files.OldFile) {
@@ -171,7 +171,7 @@ func (l *Log) Close() (free []files.OldFile) {
 // maxOpaque bounds how many batches with unreadable records are logged.
 const maxOpaque = 100
 
-// noteOpaque logs that the records of a batch can't be read although it is sound. It does so only
+// noteOpaque logs that the records of a batch can't be read although it is intact. It does so only
 // for a batch above all that it has logged, because each pass of compaction meets them again.
 func (l *Log) noteOpaque(h record.Header, err error) {
 	if err != nil && h.BaseOffset >= l.opaque.next.Load() && l.opaque.count.Add(1) <= maxOpaque {

@@ -7,7 +7,7 @@ import (
 
 // Aborted returns the aborted transactions that have records below the offset to, and whose markers
 // lie at or above from, ascending by Last. to must not be above the last stable offset. The list
-// comes from the seals, so a damaged block does not affect it.
+// comes from the segment indexes, so a corrupt block does not affect it.
 //
 // Call it after the read of the batches. It does not fit them if State.Repairs has changed since,
 // or if compaction has removed records and their marker. Errors are those of Read.
@@ -115,9 +115,9 @@ func (r *reader) firstSince(ts, from, limit int64) (Found, error) {
 	return r.scan(ts, from, limit, false)
 }
 
-// newest is MaxTimestamp for the offsets [from, limit) of the reader's segment. The seal knows the
-// largest timestamp before the last block. Only if the record with that timestamp is deleted must
-// all blocks be read.
+// newest is MaxTimestamp for the offsets [from, limit) of the reader's segment. The segment index
+// knows the largest timestamp before the last block. Only if the record with that timestamp is
+// deleted must all blocks be read.
 func (r *reader) newest(from, limit int64) (Found, error) {
 	last, _, err := r.block(limit - 1)
 	if err != nil {

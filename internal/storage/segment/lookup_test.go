@@ -35,7 +35,8 @@ func TestBatchesThatContradictThemselvesAreLookedInto(t *testing.T) {
 		if err := modelOf(r).sound(r.checkpoint().restart()); err != nil {
 			t.Errorf("%d: %v", claim, err)
 		}
-		if r.RetentionStart(at(2*time.Hour), oneHour) != 0 || r.RetentionStart(at(3*time.Hour), oneHour) != 30 || r.Cleanable(all, at(2*time.Hour), time.Hour).To != 0 {
+		if r.RetentionStart(at(2*time.Hour), oneHour) != 0 || r.RetentionStart(at(3*time.Hour), oneHour) != 30 ||
+			r.Cleanable(all, at(2*time.Hour), time.Hour).To != 0 {
 			t.Errorf("%d: the segments do not age by their records", claim)
 		}
 	}
@@ -61,7 +62,8 @@ func TestLookupsKeepToTheirLimit(t *testing.T) {
 	r := newReplica(tiny, 0).append(h...)
 	for _, x := range newModel(0, h).records {
 		first := must(r.OffsetForTimestamp(x.Timestamp, all))
-		if must(r.OffsetForTimestamp(x.Timestamp, first.Offset+1)) != first || must(r.OffsetForTimestamp(x.Timestamp, first.Offset)) != notFound || r.EpochAt(x.Offset) != x.Epoch {
+		if must(r.OffsetForTimestamp(x.Timestamp, first.Offset+1)) != first ||
+			must(r.OffsetForTimestamp(x.Timestamp, first.Offset)) != notFound || r.EpochAt(x.Offset) != x.Epoch {
 			t.Errorf("a wrong answer for %+v", x)
 		}
 	}

@@ -40,7 +40,7 @@ func newModel(start int64, batches [][]byte) *model {
 	return m
 }
 
-// modelOf takes the batches from the files of a sound log, for the results of compaction. A world
+// modelOf takes the batches from the files of an intact log, for the results of compaction. A world
 // checks those results themselves.
 func modelOf(r *replica) *model {
 	var batches [][]byte

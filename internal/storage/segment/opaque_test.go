@@ -41,7 +41,8 @@ func TestABatchThatNobodyCanReadIsNoDamage(t *testing.T) {
 			r.write("a b").place(claiming(b, -1)).write("b").add(keyed(t0+900, "c")).roll()
 			for _, removed := range []int64{1, 0} {
 				want := Found{2, t0 + 500, 1}
-				if must(r.OffsetForTimestamp(t0+500, all)) != want || must(r.MaxTimestamp(endOf(b))) != want || must(r.OffsetForTimestamp(t0+501, all)).Timestamp != t0+900 {
+				if must(r.OffsetForTimestamp(t0+500, all)) != want || must(r.MaxTimestamp(endOf(b))) != want ||
+					must(r.OffsetForTimestamp(t0+501, all)).Timestamp != t0+900 {
 					t.Error("a lookup does not go by the header")
 				}
 				flagged := len(r.Damage()) > 0

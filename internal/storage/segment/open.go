@@ -14,18 +14,18 @@ import (
 )
 
 // Open opens the log that m describes, and makes dir if it is missing. It reads no batch and no
-// seal:
+// segment index:
 //
 //  1. It flags the segments whose files are missing or short.
-//  2. It cuts off the bytes that were written behind the manifest's end.
+//  2. It truncates the bytes that were written after the manifest's end.
 //  3. It deletes the files of segments that m does not list.
 //
-// A damaged log skips step 2, because its files may only have been mixed up. If one is missing or
-// empty, step 3 waits until the log is sound.
+// A corrupt log skips step 2, because its files may only have been mixed up. If one is missing or
+// empty, step 3 waits until the log is healthy again.
 //
 // m must be durable or come from package upgrade. Otherwise a power cut may bring back a manifest
 // that lists a deleted file. The write-ahead log must not need the extents of an earlier process
-// any more. Errors are *files.IOError. Damage is no error: see Log.Damage.
+// any more. Errors are *files.IOError. Corruption is not an error: see Log.Damage.
 func Open(env Env, dir string, cfg Config, m *manifest.Manifest) (*Log, error) {
 	l := &Log{env: env, dir: filepath.Clean(dir), cfg: cfg.WithDefaults(), head: *m, clean: m.Cleaning.Clean}
 	l.head.Rows, l.head.Epochs = nil, slices.Clip(m.Epochs)
@@ -53,9 +53,9 @@ func Open(env Env, dir string, cfg Config, m *manifest.Manifest) (*Log, error) {
 		}
 		complete, s.resumed = complete && (s.damage == nil || size > 0), !row.Closed
 		if s.damage == nil && row.Damaged {
-			s.damage = &files.DamageError{File: s.log.Path(), Reason: "it was found damaged before the start"}
+			s.damage = &files.DamageError{File: s.log.Path(), Reason: "it was marked as corrupt before the restart"}
 		}
-		if row.Shared || size > row.End.Pos && !row.Closed { // an extent's cut may not be durable yet
+		if row.Shared || size > row.End.Pos && !row.Closed { // an extent's truncation may not be durable yet
 			long = append(long, s)
 		}
 		l.segs = append(l.segs, s)
@@ -77,8 +77,8 @@ func Open(env Env, dir string, cfg Config, m *manifest.Manifest) (*Log, error) {
 	return l, nil
 }
 
-// statLog returns the length of the file that has the segment's name. It is damage if there is no
-// such file, or if it has fewer bytes than size.
+// statLog returns the length of the file that has the segment's name. It reports corruption if
+// there is no such file, or if it has fewer bytes than size.
 func statLog(s *segment, size int64) (int64, error) {
 	path := s.log.Path()
 	info, err := s.log.FS().Stat(path)
@@ -130,7 +130,7 @@ func removeLeftovers(l *Log) error {
 	}
 	var kept []string
 	end := l.State().End
-	for _, name := range unlisted(l, l.leftovers) { // a listed segment may have got its seal
+	for _, name := range unlisted(l, l.leftovers) { // a listed segment may have got its segment index
 		if err := removeFile(l.env.Files.FS(), filepath.Join(l.dir, name)); files.DiskFull(err) {
 			return err
 		} else if err != nil {

@@ -16,7 +16,7 @@ const maxShortened = 128 << 20
 
 // StartInOversized returns the log start that retention.bytes asks for within the segment that has
 // the offset start, if that is more than twice as large as segment.bytes. Otherwise, or if the
-// segment's seal can't be read, it returns start.
+// segment's index can't be read, it returns start.
 func StartInOversized(l *Log, start int64, cfg Config) int64 {
 	r, bytes, ok := soundSegment(l, start)
 	if !ok || cfg.RetentionBytes < 0 || r.index.End.Pos/2 <= cfg.WithDefaults().SegmentBytes {
@@ -34,8 +34,8 @@ func StartInOversized(l *Log, start int64, cfg Config) int64 {
 	return found
 }
 
-// soundSegment returns a reader of the segment with an offset, and the bytes of that segment and
-// all later ones. ok is false if there is none, or it has no seal or needs a repair.
+// intactSegment returns a reader of the segment with an offset, and the bytes of that segment and
+// all later ones. ok is false if there is none, or it has no segment index or needs a repair.
 func soundSegment(l *Log, offset int64) (r reader, bytes int64, ok bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -76,7 +76,7 @@ func Shorten(l *Log, busy *atomic.Bool) error {
 		return ErrReplaced
 	}
 	for r.out.hasRoom = true; !r.Done(); {
-		if from, to, err := r.Copy(chunkBytes); err != nil || from < to { // damage is left to its repair
+		if from, to, err := r.Copy(chunkBytes); err != nil || from < to { // corruption is left to the regular repair
 			return err
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 // Request asks for batches.
 type Request struct {
-	Offset   int64  // the first batch holds it, or is the first behind a gap there
+	Offset   int64  // the first batch holds it, or is the first after a gap there
 	Limit    int64  // no batch reaches this offset
 	MaxBytes int    // bounds all batches together; the first one may be larger
 	Exact    bool   // the first one may not be larger either
@@ -20,10 +20,10 @@ type Request struct {
 }
 
 // Read returns whole, checked batches of one segment. They belong to the caller. It stops before a
-// damaged block, and fails only if it has no batch by then.
+// corrupt block, and fails only if it has no batch by then.
 //
-// next is where to go on: behind the last batch, or behind a gap that follows it. If nothing is
-// left below the limit, it is the limit. If Exact has excluded the first batch, it is the offset.
+// next is where to go on: after the last batch, or after a gap that follows it. If nothing is left
+// below the limit, it is the limit. If Exact has excluded the first batch, it is the offset.
 //
 // Errors are *OffsetError, *files.DamageError, *files.IOError and ErrClosed.
 func (l *Log) Read(q Request) (batches []byte, next int64, err error) {
@@ -49,10 +49,10 @@ type fetch struct {
 	r     reader
 	out   []byte
 	next  int64
-	ended bool // no further batch belongs to the answer
+	ended bool // no further batch belongs in the response
 }
 
-// segment takes the answer from the reader's segment, unless only a gap is left there.
+// segment fills the response from the reader's segment, unless only a gap is left there.
 func (f *fetch) segment() error {
 	r := &f.r
 	if err := r.awaitSeal(); err != nil {
@@ -116,7 +116,8 @@ func (f *fetch) span() bool {
 	return f.ended
 }
 
-// blocks adds the next blocks. Those that belong to the answer whole are read straight into it.
+// blocks adds the next blocks. Blocks that belong in the response entirely are read straight into
+// it.
 func (f *fetch) blocks() error {
 	r, room := &f.r, int64(f.MaxBytes-len(f.out))
 	_, to, err := r.block(r.at.Offset)
@@ -133,8 +134,9 @@ func (f *fetch) blocks() error {
 	return f.part()
 }
 
-// peekSize returns the unchecked size of the next batch, or 0. It spares a full answer the reading
-// of another block, which may have megabytes. A wrong size only makes the answer shorter.
+// peekSize returns the unverified size of the next batch, or 0. When the response is full, this
+// avoids reading another block, which may have megabytes. A wrong size only makes the response
+// shorter.
 func (f *fetch) peekSize(blockEnd seal.Mark) int {
 	var b [record.BatchOverhead]byte
 	if f.r.s.log.ReadFull(b[:], f.r.at.Pos) == nil {
@@ -145,7 +147,8 @@ func (f *fetch) peekSize(blockEnd seal.Mark) int {
 	return 0
 }
 
-// tooLarge reports whether the answer has no room for a batch, and ends the answer if so.
+// tooLarge reports whether a batch exceeds the response's remaining budget, and ends the response
+// if so.
 func (f *fetch) tooLarge(size int) bool {
 	if size > 0 && len(f.out)+size > f.MaxBytes && (f.Exact || len(f.out) > 0) {
 		f.next, f.ended = f.Offset, true
@@ -153,8 +156,8 @@ func (f *fetch) tooLarge(size int) bool {
 	return f.ended
 }
 
-// part checks the rest of a block, and adds those of its batches that belong to the answer. The
-// reader stays behind the last of them, with their partial sum.
+// part checks the rest of a block, and adds those of its batches that belong in the response. The
+// reader stays after the last of them, with their partial checksum.
 func (f *fetch) part() (err error) {
 	buf, at := scratch.Get().(*[]byte), f.r.at
 	defer scratch.Put(buf)

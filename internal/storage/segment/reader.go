@@ -41,7 +41,7 @@ func newReader(l *Log, s *segment) reader {
 
 func (r *reader) done() bool { return r.at.Offset >= r.index.End.Offset }
 
-// block is seal.Index.Block. It rebuilds the seal if that is necessary.
+// block is seal.Index.Block. It rebuilds the segment index if that is necessary.
 func (r *reader) block(offset int64) (from, to seal.Mark, err error) {
 	err = r.withSeal(func() (err error) {
 		from, to, err = r.index.Block(offset)
@@ -79,7 +79,7 @@ func (r *reader) ends(list []seal.Mark, most, limit int64) []seal.Mark {
 }
 
 // read appends checked batches to b: the rest of the present block in any case, and further blocks
-// within the bounds of ends. It stops before a damaged block, and fails only if that is the first.
+// within the bounds of ends. It stops before a corrupt block, and fails only if that is the first.
 // The reader must not be done.
 func (r *reader) read(b []byte, most, limit int64) ([]byte, error) {
 	ends := r.ends(make([]seal.Mark, 0, 32), most, limit)
@@ -116,8 +116,8 @@ func (r *reader) read(b []byte, most, limit int64) ([]byte, error) {
 // scratch has the buffers for blocks that a caller does not get whole.
 var scratch = sync.Pool{New: func() any { return new([]byte) }}
 
-// each reads block by block from the reader's place on. It calls visit for the batches with offsets
-// in [from, limit), until that returns false.
+// each reads block by block from the reader's position on. It calls visit for the batches with
+// offsets in [from, limit), until that returns false.
 func (r *reader) each(from, limit int64, visit func(record.Header, []byte) bool) error {
 	buf := scratch.Get().(*[]byte)
 	defer scratch.Put(buf)
@@ -140,7 +140,8 @@ type view struct {
 	start, end int64
 }
 
-// maxTries bounds a lookup before which compaction replaces one file after another.
+// maxTries limits the attempts of a lookup while compaction keeps replacing the files that it
+// needs.
 const maxTries = 32
 
 // look runs a lookup. If a file was deleted meanwhile, it runs it again with a new view.

@@ -9,14 +9,14 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/seal"
 )
 
-// ErrOtherBatches says that a repair has got sound batches, but not those that the segment had.
+// ErrOtherBatches says that a repair has got intact batches, but not those that the segment had.
 // Begin again with another replica.
-var ErrOtherBatches = errors.New("segment: the repaired segment does not have the sum of the old one")
+var ErrOtherBatches = errors.New("segment: the repaired segment does not match the checksum of the old one")
 
 // Repair writes segments again, from the log start on. The log does not change until Commit. The
 // caller repeats two steps until Done:
 //
-//  1. Copy takes sound blocks from the old file, and says which offsets it lacks.
+//  1. Copy takes intact blocks from the old file, and says which offsets it lacks.
 //  2. Append takes those from another replica.
 //
 // Call Abort at the end in any case. A Repair is not safe for concurrent use, and a log has one at
@@ -52,8 +52,8 @@ func (l *Log) MarkDiverged() {
 func (l *Log) Repair(offset int64) (*Repair, error) { return beginRepair(l, offset, false) }
 
 // RepairAll begins to replace all batches and leader epochs that the log has now by those of one
-// other replica. That is the remedy for a diverged log, and for one below that replica's Horizon.
-// Appends may go on. Errors are ErrClosed and the log's failure.
+// other replica. That repairs a diverged log, and one below that replica's Horizon. Appends may go
+// on. Errors are ErrClosed and the log's failure.
 func (l *Log) RepairAll() (*Repair, error) { return beginRepair(l, 0, true) }
 
 func beginRepair(l *Log, offset int64, all bool) (*Repair, error) {
@@ -86,9 +86,9 @@ func beginRepair(l *Log, offset int64, all bool) (*Repair, error) {
 // Done reports whether no offset is missing any more.
 func (r *Repair) Done() bool { return r.next >= r.end }
 
-// Copy copies about most bytes of sound blocks. If the next block is damaged, it returns the
-// offsets [from, to) to fetch; otherwise from equals to. Errors are *files.IOError, ErrReplaced
-// and ErrOtherBatches, and end the repair.
+// Copy copies about most bytes of intact blocks. If the next block is corrupt, it returns the
+// offsets [from, to) to fetch; otherwise from equals to. Errors are *files.IOError, ErrReplaced and
+// ErrOtherBatches, and end the repair.
 func (r *Repair) Copy(most int64) (from, to int64, err error) {
 	if start := r.log.State().Start; start > r.next {
 		r.next, r.trimmed = min(start, r.end), true
@@ -148,7 +148,7 @@ func (r *Repair) Append(batches []byte, end int64, source manifest.Cleaning) err
 
 func (r *Repair) add(h record.Header, batch []byte, newest int64) (err error) {
 	switch w := &r.out; {
-	case h.BaseOffset < r.floor: // a fetched batch reaches into an own one
+	case h.BaseOffset < r.floor: // a fetched batch overlaps a local one
 		err = ErrOtherBatches
 	case len(w.segs) == 0:
 		err = w.begin(min(r.base, h.BaseOffset))
@@ -211,7 +211,7 @@ func (r *Repair) Commit() error {
 }
 
 // hasOldSum compares the new batches with the old segment's row. If an unsealed one differs, its
-// own blocks or its sum may be wrong, so the next repair uses neither.
+// own blocks or its checksum may be wrong, so the next repair uses neither.
 func (r *Repair) hasOldSum() bool {
 	if u := r.own.unsealed; u != nil {
 		return !u.row.Unsealed.Summed || r.sum == u.row.End.Sum || u.refuted.Swap(true)

@@ -8,7 +8,7 @@ import (
 
 // RetentionStart returns the log start that the retention in cfg asks for at the time now: the
 // present one, or the end of a segment. The leader proposes it, and every replica calls SetStart
-// once it is committed. RetentionStart reads no file, so damage does not affect it.
+// once it is committed. RetentionStart reads no file, so corruption does not affect it.
 func (l *Log) RetentionStart(now time.Time, cfg Config) int64 {
 	start, future, until := retentionStart(l, now.UnixMilli(), cfg, (*segment).time)
 	if future != nil {
@@ -41,7 +41,7 @@ func retentionStart(l *Log, now int64, cfg Config, since func(*segment) int64) (
 		rest -= s.row.End.Pos
 		switch age := now - since(s); {
 		case s.waits() && (cfg.RetentionBytes < 0 || rest < cfg.RetentionBytes):
-			return start, nil, 0 // only its seal has a checked time
+			return start, nil, 0 // its timestamp is unverified until its segment index is built
 		case s.row.End.Pos == 0 && s.unsealed == nil:
 		case cfg.RetentionBytes >= 0 && rest >= cfg.RetentionBytes, cfg.RetentionAge >= 0 && age > cfg.RetentionAge.Milliseconds():
 			start = s.row.End.Offset

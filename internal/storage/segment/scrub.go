@@ -9,8 +9,8 @@ import (
 )
 
 // Scrubber checks segments: their names, their pages, and their blocks from the log start on. It
-// flags a damaged segment, and clears the flag of one that passes. So a restored file, or a trim
-// behind the damage, needs no repair. It is not safe for concurrent use.
+// flags a corrupt segment, and clears the flag of one that passes. So a restored file, or one whose
+// corruption lies below the log start, needs no repair. It is not safe for concurrent use.
 type Scrubber struct {
 	log      *Log
 	next, to int64  // the segments with these offsets are left
@@ -24,7 +24,7 @@ type Scrubber struct {
 type Scrubbed struct {
 	Bytes    int64
 	From, To int64              // the offsets that were looked at
-	Sum      uint64             // total of record.Sum over their batches, unless they are damaged
+	Sum      uint64             // total of record.Sum over their batches, unless they are corrupt
 	Batches  int64              // how many those are
 	Damage   *files.DamageError // of these offsets or, if there are none, of the segment's files
 	Done     bool
@@ -120,7 +120,7 @@ func (c *Scrubber) read(most int64, out *Scrubbed) error {
 	return err
 }
 
-// leave clears the segment's flag, unless damage was found since enter.
+// leave clears the segment's flag, unless corruption was found since enter.
 func (c *Scrubber) leave() {
 	l, s := c.log, c.r.s
 	l.appendMu.Lock()
@@ -129,7 +129,7 @@ func (c *Scrubber) leave() {
 	defer l.mu.Unlock()
 	if s.damage != nil && s.findings == c.findings && s.omittedBy == 0 {
 		s.damage, s.dirty, l.newNames = nil, true, true // a restored file may not be durable yet
-		s.close(l.head.Geometry)                        // nor be the extent that gets the next batches
+		s.close(l.head.Geometry)                        // and it may not be the extent that gets the next batches
 		l.env.Changed()
 	}
 	c.next, c.r = max(c.next, s.row.End.Offset), reader{}

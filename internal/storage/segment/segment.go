@@ -26,15 +26,15 @@ type segment struct {
 
 	resumed bool // an earlier process has begun its open block; guarded by Log.appendMu
 
-	rebuildMu  sync.Mutex // held while the seal is rebuilt
-	unsealable error      // why the last rebuild has failed; only the scrubber tries again
+	rebuildMu  sync.Mutex // held while the segment index is rebuilt
+	unsealable error      // why the last rebuild failed; only the scrubber retries
 
 	// Guarded by Log.mu.
 	row         manifest.Row       // changed under Log.appendMu too; Flush adds Shared and Damaged
 	extent      *extent.File       // set while the write-ahead log may use the file; changed like row
-	unsealed    *unsealed          // nil once it has a seal that may be stored
+	unsealed    *unsealed          // nil once it has a segment index that may be stored
 	damage      *files.DamageError // the first that was found
-	findings    int                // how often damage was found
+	findings    int                // how often corruption was found
 	dirty       bool               // the next flush must sync the .log file
 	seal        *files.Slot        // a rebuild replaces it, under rebuildMu and Log.flushMu too
 	stored      int64              // pages that are durable in that file
@@ -63,7 +63,7 @@ func sealSlot(l *Log, row *manifest.Row) *files.Slot {
 }
 
 // unusedSegment returns an empty segment without files. No file has its name: a leftover may be an
-// extent, or the only sound copy of some records. A replacement always gets a number, because the
+// extent, or the only intact copy of some records. A replacement always gets a number, because the
 // manifest may list a lost file under the plain name.
 func unusedSegment(l *Log, base int64, replacement bool) (*segment, error) {
 	row := manifest.Row{State: seal.Empty(l.env.NewID(), base), First: record.NoTimestamp}
@@ -127,7 +127,7 @@ func (s *segment) time() int64 {
 	return s.row.End.Time
 }
 
-// forget closes the files for good. It returns the .log file if nothing uses it.
+// forget closes the files permanently. It returns the .log file if nothing uses it.
 func (s *segment) forget() []files.OldFile {
 	s.seal.Forget()
 	if s.log.Forget() {

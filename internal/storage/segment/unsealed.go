@@ -13,26 +13,28 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/upgrade"
 )
 
-// unsealed is the state of an older release's segment until a survey has found it sound. The
-// background work, the scrubber and readers all advance the same survey.
+// unsealed is the state of an older release's segment until a full scan (upgrade.Survey) has
+// indexed it and found it intact. The background work, the scrubber and readers all advance the
+// same survey.
 //
-// If the survey finds damage, readers use its seal, but that stays in memory. The manifest keeps
-// the unsealed row, and the scrubber surveys the file again, because it may have been restored.
+// If the survey finds corruption, readers use its segment index, but that stays in memory. The
+// manifest keeps the unsealed row, and the scrubber surveys the file again, because it may have
+// been restored.
 type unsealed struct {
 	row     manifest.Row    // never changes
 	survey  *upgrade.Survey // the one under way; guarded by segment.rebuildMu
 	blind   upgrade.Range   // of the last survey; guarded by Log.mu
-	refuted atomic.Bool     // a repair that kept its blocks has missed the row's sum
+	refuted atomic.Bool     // a repair that kept its blocks did not match the row's checksum
 }
 
 // surveyBytes is read by one step of a survey.
 const surveyBytes = 1 << 20
 
-// waits reports whether the segment has no seal at all. Log.mu is held.
+// waits reports whether the segment has no segment index at all. Log.mu is held.
 func (s *segment) waits() bool { return s.row.Unsealed != nil }
 
-// survey reads about most bytes for the segment's first seal or, with again, for one that replaces
-// a seal with damage. Errors are *files.IOError and ErrReplaced.
+// survey reads about most bytes for the segment's first index or, with again, for one that replaces
+// a segment index with corruption. Errors are *files.IOError and ErrReplaced.
 func (s *segment) survey(l *Log, most int64, again bool) (read int64, done bool, err error) {
 	s.rebuildMu.Lock()
 	defer s.rebuildMu.Unlock()
@@ -54,7 +56,7 @@ func (s *segment) survey(l *Log, most int64, again bool) (read int64, done bool,
 		}
 		u.survey = upgrade.NewSurvey(head, u.row, &s.log, size, l.env.Alone != nil && l.env.Alone())
 	}
-	s.checked.forget() // the survey brings damaged bytes into the page cache too
+	s.checked.forget() // the survey brings corrupt bytes into the page cache too
 	read, result, err := u.survey.Step(most)
 	if result != nil || err != nil {
 		u.survey = nil
@@ -72,7 +74,7 @@ func (s *segment) surveyError(err error) error {
 	return files.WrapIO("read", s.log.Path(), err)
 }
 
-// takeSeal installs the result of a survey. Damage below the log start does not count.
+// takeSeal installs the result of a survey. Corruption below the log start does not count.
 func (s *segment) takeSeal(l *Log, x *upgrade.Result) {
 	damaged := x.Faults.To > l.State().Start
 	if damaged {
@@ -93,7 +95,7 @@ func (s *segment) damageAt(r upgrade.Range) error {
 	return &files.DamageError{File: s.log.Path(), Offset: r.Pos, Reason: fmt.Sprintf("batches are wrong or missing at offset %d", r.From)}
 }
 
-// awaitSeal builds the segment's first seal, if the reader lacks it. Such a reader has not moved.
+// awaitSeal builds the segment's first index, if the reader lacks it. Such a reader has not moved.
 func (r *reader) awaitSeal() error {
 	for r.waits {
 		if _, _, err := r.s.survey(r.log, surveyBytes, false); err != nil {
@@ -106,13 +108,13 @@ func (r *reader) awaitSeal() error {
 	return nil
 }
 
-// Sealer builds the seals of an older release's segments in small steps. Without it, the first
-// reader of a segment does so at once, and retention by age and compaction wait.
+// Sealer builds the segment indexes of an older release's segments in small steps. Without it, the
+// first reader of a segment does so at once, and retention by age and compaction wait.
 //
 // The errors of its steps are *files.IOError and ErrClosed.
 type Sealer struct{ Log *Log }
 
-// Pending reports whether seals are missing, or side files wait for Log.Durable.
+// Pending reports whether segment indexes are missing, or side files wait for Log.Durable.
 func (x Sealer) Pending() bool {
 	l := x.Log
 	l.mu.RLock()
@@ -120,8 +122,8 @@ func (x Sealer) Pending() bool {
 	return l.sideFiles.Load() || slices.ContainsFunc(l.segs, (*segment).waits)
 }
 
-// Step works on the seal that retention waits for, or else on the newest. busy is false if none is
-// missing, and sealed says that one was finished.
+// Step works on the segment index that retention waits for, or else on the newest. busy is false if
+// none is missing, and sealed says that one was finished.
 func (x Sealer) Step() (busy, sealed bool, err error) {
 	now := x.Log.env.Clock.Now()
 	return x.step(func(segs []*segment) *segment {
@@ -142,7 +144,7 @@ func (x Sealer) Step() (busy, sealed bool, err error) {
 	})
 }
 
-// StepForTime works on a seal that Log.OffsetForTimestamp needs or, if ts is negative,
+// StepForTime works on a segment index that Log.OffsetForTimestamp needs or, if ts is negative,
 // Log.MaxTimestamp. Those may need many, and can't be interrupted.
 func (x Sealer) StepForTime(ts int64) (busy bool, err error) {
 	busy, _, err = x.step(func(segs []*segment) (newest *segment) {
@@ -158,7 +160,8 @@ func (x Sealer) StepForTime(ts int64) (busy bool, err error) {
 	return busy, err
 }
 
-// step advances the survey of the segment that choose returns under Log.mu, if it lacks a seal.
+// step advances the survey of the segment that choose returns under Log.mu, if it lacks a segment
+// index.
 func (x Sealer) step(choose func([]*segment) *segment) (busy, sealed bool, err error) {
 	l := x.Log
 	err = l.look(func(v view) (err error) {

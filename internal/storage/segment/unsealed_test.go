@@ -219,7 +219,7 @@ func TestEveryByteSectorAndFileOfAnOlderReleaseMayBeDamaged(t *testing.T) {
 	})
 }
 
-// One damaged batch costs an only replica that batch, until the file is restored.
+// One corrupt batch costs an only replica that batch, until the file is restored.
 func TestAnOnlyReplicaKeepsTheRestOfAnOlderFile(t *testing.T) {
 	eachOlder(t, "stopped", func(t *testing.T, o *older) {
 		cases := 0
@@ -304,7 +304,7 @@ func TestADamagedListOfEpochsIsMadeFromTheBatches(t *testing.T) {
 	})
 }
 
-// A shorter file looks like a cut one, whose first batches are sound.
+// A shorter file looks like a cut one, whose first batches are intact.
 func TestAnotherPartitionsOlderFileIsNotServed(t *testing.T) {
 	eachOlder(t, "stopped", func(t *testing.T, o *older) {
 		for n := 1; o.summed && n < 9; n++ {

@@ -6,11 +6,12 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
 )
 
-// Uploads describes a log to those who copy it to a bucket, or fill it from there.
+// Uploads is the view of a log for code that uploads it to object storage, or restores it from
+// there.
 type Uploads struct{ Log *Log }
 
 // BytesFrom returns the size of the batches from an offset on. It may lack those of one block, or
-// of one segment whose seal is unusable.
+// of one segment whose segment index is unusable.
 func (u Uploads) BytesFrom(offset int64) (bytes int64) {
 	l := u.Log
 	var first reader
@@ -24,7 +25,7 @@ func (u Uploads) BytesFrom(offset int64) (bytes int64) {
 	}
 	l.mu.RUnlock()
 	if first.s != nil && !first.waits {
-		from, to, _ := first.index.Block(offset) // With an error they are the nearest known borders.
+		from, to, _ := first.index.Block(offset) // With an error they are the nearest known boundaries.
 		if from.Offset == offset {
 			to = from
 		}

@@ -10,11 +10,11 @@ import (
 )
 
 // writer writes segments that are to replace others. Their files have unused names, and mean
-// nothing until a manifest lists them. The flush that returns this manifest stores their seals, and
-// syncs their names.
+// nothing until a manifest lists them. The flush that returns this manifest stores their segment
+// indexes, and syncs their names.
 type writer struct {
 	log     *Log
-	canWait bool         // see files.Cache.SetRoom
+	canWait bool         // see files.Cache.SetCapacityCheck
 	hasRoom bool         // the caller has checked the space
 	segs    []*segment   // the last one is being written
 	seal    seal.Builder // of that segment
@@ -32,7 +32,7 @@ func (w *writer) begin(base int64) error {
 	return lostOutput(s.log.Write(true, nil, 0))
 }
 
-// lostOutput keeps the loss of an unfinished file from counting as damage of the log.
+// lostOutput keeps the loss of an unfinished file from counting as corruption of the log.
 func lostOutput(err error) error {
 	if files.DamageOf(err) != nil {
 		return fmt.Errorf("%w: %v", ErrReplaced, err)
@@ -42,7 +42,7 @@ func lostOutput(err error) error {
 
 func (w *writer) last() *segment { return w.segs[len(w.segs)-1] }
 
-// add adds a sound batch. newest is the largest timestamp of its records.
+// add adds an intact batch. newest is the largest timestamp of its records.
 func (w *writer) add(h record.Header, batch []byte, newest int64) error {
 	if w.seal.End.Pos == 0 {
 		w.last().row.First = seal.HeaderTime(h)
@@ -54,8 +54,8 @@ func (w *writer) add(h record.Header, batch []byte, newest int64) error {
 	return w.spill()
 }
 
-// spill writes buf, and has the kernel begin with it. Otherwise the write-ahead log would have to
-// wait behind the sync of a whole segment.
+// spill writes buf, and starts its writeback. Otherwise the write-ahead log would have to wait
+// behind the sync of a whole segment.
 func (w *writer) spill() error {
 	s, n := w.last(), int64(len(w.buf))
 	pos := w.seal.End.Pos - n
@@ -64,7 +64,7 @@ func (w *writer) spill() error {
 		err = w.log.env.Files.HasRoom(w.log.dir, n, w.canWait)
 	}
 	if err == nil {
-		_, err = statLog(s, pos) // a write behind a cut would hide it
+		_, err = statLog(s, pos) // a write past the end would hide that the file was truncated
 	}
 	if err == nil {
 		err = s.log.Write(false, w.buf, pos)
@@ -113,7 +113,7 @@ func (w *writer) installLocked(old []*segment) error {
 // drop deletes the files that were not installed.
 func (w *writer) drop() {
 	for _, s := range w.segs {
-		_ = s.remove() // or the next start does
+		_ = s.remove() // otherwise the next startup removes it
 	}
 	w.segs, w.buf = nil, w.buf[:0]
 }

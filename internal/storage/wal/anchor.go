@@ -15,11 +15,11 @@ import (
 // The anchor is a small file beside the log that states up to where the log was durable at some
 // moment. Blocks state this as well, but each only for the bytes before it. So a log that has lost
 // its end, for example because its last file was deleted or truncated, looks like a shorter log
-// without damage. The anchor shows the difference.
+// without corruption. The anchor shows the difference.
 //
-// It is written after each fdatasync of the log, before the writes are acknowledged, and synced
-// itself only by Close and Probe. So it is exact after a kill, and a lower bound after a power cut. An
-// old anchor, or none, is no error and proves nothing.
+// It is written after each fdatasync of the log, before the writes are acknowledged, and synced itself
+// only by Close and Probe. So it is exact after a kill, and a lower bound after a power cut. An old
+// anchor, or none, is not an error and proves nothing.
 const (
 	anchorName  = "DURABLE"
 	anchorMagic = "CHRONANC"
@@ -42,7 +42,7 @@ func encodeAnchor(x pos) []byte {
 }
 
 // readAnchor returns the position that the directory's anchor states, 0 if there is none or it is
-// damaged.
+// corrupt.
 func readAnchor(fsys vfs.FS, dir string) (pos, error) {
 	f, err := fsys.Open(filepath.Join(dir, anchorName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -88,7 +88,7 @@ func (l *Log) openAnchor() error {
 }
 
 // putAnchor writes up to where the log is durable now. A failure is only logged, once: the anchor
-// merely helps to detect damage, and a disk that fails will fail the next commit, too.
+// merely helps to detect corruption, and a disk that fails will fail the next commit, too.
 func (l *Log) putAnchor() {
 	a := &l.wr.anchor
 	if a.f == nil || a.stated == l.wr.durable {
@@ -97,7 +97,7 @@ func (l *Log) putAnchor() {
 	a.stated = l.wr.durable
 	if _, err := a.f.WriteAt(encodeAnchor(a.stated), 0); err != nil && !a.warned {
 		a.warned = true
-		l.opt.Logger.Warn("cannot note how far the log is durable", slog.String("file", a.f.Name()), slog.Any("error", err))
+		l.opt.Logger.Warn("cannot record the durable position of the write-ahead log", slog.String("file", a.f.Name()), slog.Any("error", err))
 	}
 }
 

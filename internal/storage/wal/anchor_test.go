@@ -111,7 +111,8 @@ func TestDamageToTheLastWriteBeforeAKillIsNoUnfinishedWrite(t *testing.T) {
 // TestADamagedAnchorIsNoDamage: the anchor only helps to detect damage, so the log opens without
 // it.
 func TestADamagedAnchorIsNoDamage(t *testing.T) {
-	for name, b := range map[string][]byte{"missing": nil, "empty": {}, "short": encodeAnchor(5)[:20], "garbage": make([]byte, 100), "old": encodeAnchor(mkPos(1, headerSize))} {
+	for name, b := range map[string][]byte{"missing": nil, "empty": {}, "short": encodeAnchor(5)[:20],
+		"garbage": make([]byte, 100), "old": encodeAnchor(mkPos(1, headerSize))} {
 		t.Run(name, func(t *testing.T) {
 			o, img := closedLog(t)
 			if img[anchorName] = b; b == nil {
@@ -132,7 +133,7 @@ func TestADamagedAnchorIsNoDamage(t *testing.T) {
 	}
 }
 
-// TestDamageLeavesTheVoteAlone: after a damaged record, recovery searches later blocks for their
+// TestDamageLeavesTheVoteAlone: after a corrupt record, recovery searches later blocks for their
 // durable position. That must not change what it has read from the other records of the same block.
 func TestDamageLeavesTheVoteAlone(t *testing.T) {
 	o, img := closedLog(t)

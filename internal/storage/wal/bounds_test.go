@@ -109,7 +109,7 @@ func TestTwoHundredRestartsLeaveABoundedLog(t *testing.T) {
 }
 
 // A replica has stopped with many entries above its last checkpoint, for example because its files
-// are damaged, and no other can take its place. The log keeps these entries, but must not keep all
+// are corrupt, and no other can take its place. The log keeps these entries, but must not keep all
 // that others write after them.
 func TestALargeGroupThatHasStoppedDoesNotKeepTheWholeLog(t *testing.T) {
 	o := simOptions(vfs.NewMem(1))

@@ -344,7 +344,7 @@ func TestReplacedEntriesAreReadFromTheirNewPlace(t *testing.T) {
 }
 
 // TestColdDamageBelowTheCheckpointOnlyEndsTheHistory: damage to an entry that no restart needs does
-// not make the group damaged.
+// not make the group corrupt.
 func TestColdDamageBelowTheCheckpointOnlyEndsTheHistory(t *testing.T) {
 	for _, reopen := range []bool{false, true} {
 		l, g, disk := cacheLog(t, 1)

@@ -11,7 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/vfs"
 )
 
-// A cached write (Write.SyncWithin) is done once the kernel has it, so a power cut can take entries
+// A cached write (Write.SyncWithin) is done once the kernel has it, so a power cut can lose entries
 // that the caller has acknowledged. The log makes sure that the caller learns of that risk:
 //
 //  1. A group's first cached write of a term is synced, together with a mark: the term, in the
@@ -35,7 +35,8 @@ const (
 	flushOverdue = time.Second
 )
 
-// mark is a group's part in this. Group.mu guards it.
+// mark records that a group may have unsynced cached writes, as described above. Group.mu guards
+// it.
 type mark struct {
 	term   uint64 // as of the latest staged write; 0: the group has no mark
 	forgot bool   // Open has found the mark, and no entry of a later term has been staged since

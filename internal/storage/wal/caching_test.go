@@ -199,7 +199,7 @@ func (placeAll) Place(_ []byte, size int64) Placement {
 }
 
 // The power fails before each operation of the file system, in a random life of two groups with
-// extents, checkpoints and files that are freed. No group is damaged then. Each has all entries
+// extents, checkpoints and files that are freed. No group is corrupt then. Each has all entries
 // that were done, or knows that it may have forgotten them, and is past their term.
 func TestNoCachedWriteIsForgottenSilently(t *testing.T) {
 	lost := 0

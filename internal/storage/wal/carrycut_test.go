@@ -40,7 +40,8 @@ func TestThePowerMayFailWhileABusyGroupIsCarriedForward(t *testing.T) {
 			cuts++
 			g := again.Group(1)
 			if d := g.Damage(); bad == "" && (d != nil || g.LastIndex() < next-1) {
-				bad = fmt.Sprintf("power cut %b of %d undecided: entries up to %d were acknowledged, the log has them up to %d, damage %+v", bits, n, next-1, g.LastIndex(), d)
+				bad = fmt.Sprintf("power cut %b of %d undecided: entries up to %d were acknowledged, the log has them up to %d, damage %+v",
+					bits, n, next-1, g.LastIndex(), d)
 			}
 			again.Close()
 		}

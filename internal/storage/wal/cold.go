@@ -140,7 +140,7 @@ type span struct {
 }
 
 // readFile reads entries of [lo, hi) from the files. Errors are those of Entries. Without mark, a
-// damaged live entry does not make the group damaged.
+// corrupt live entry does not make the group corrupt.
 func (g *Group) readFile(lo, hi, maxBytes uint64, mark bool) ([]raftpb.Entry, error) {
 	g.mu.Lock()
 	if lo < g.first || lo < g.locFirst {
@@ -235,7 +235,7 @@ func (g *Group) spans(lo uint64, locs []loc) []span {
 	return out
 }
 
-// giveUp is called when the disk has refused to read the entries from first to last. It makes those
+// giveUp is called when the disk has failed to read the entries from first to last. It makes those
 // unreadable that a checkpoint covers, so that a follower gets a snapshot in their place. It
 // returns false if there are none. Live entries stay, because the next read may succeed.
 func (g *Group) giveUp(file string, first, last uint64) bool {
@@ -248,17 +248,18 @@ func (g *Group) giveUp(file string, first, last uint64) bool {
 	if first > last {
 		return false
 	}
-	g.log.opt.Logger.Error("a log file is damaged", slog.Uint64("group", g.id), slog.String("file", file),
+	g.log.opt.Logger.Error("a write-ahead log file is corrupt", slog.Uint64("group", g.id), slog.String("file", file),
 		slog.String("reason", fmt.Sprintf("the disk can't read the entries from %d on", first)))
 	return true
 }
 
-// entryDamaged records that the data of an entry is damaged, and returns the error for its reader.
-// If the entry is live and mark is set, the group becomes damaged. If it is below the checkpoint,
+// entryDamaged records that the data of an entry is corrupt, and returns the error for its reader.
+// If the entry is live and mark is set, the group becomes corrupt. If it is below the checkpoint,
 // it merely can't be read any more, nor can those before it.
 func (g *Group) entryDamaged(file string, off int64, index uint64, mark bool) error {
 	reason := fmt.Sprintf("entry %d does not have the checksum it was written with", index)
-	g.log.opt.Logger.Error("a log file is damaged", slog.Uint64("group", g.id), slog.String("file", file), slog.Int64("offset", off), slog.String("reason", reason))
+	g.log.opt.Logger.Error("a write-ahead log file is corrupt", slog.Uint64("group", g.id), slog.String("file", file),
+		slog.Int64("offset", off), slog.String("reason", reason))
 	g.mu.Lock()
 	if index <= min(g.cp.Index, g.w.cpIndex) {
 		g.trimLocs(index + 1)

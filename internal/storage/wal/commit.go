@@ -337,7 +337,8 @@ func (l *Log) writeBlock(b *builder) error {
 	if total > 1<<31 {
 		return fmt.Errorf("block of %d bytes", total)
 	}
-	f := frame{blockLen: uint32(total), dirLen: uint32(len(b.head) - frameSize), count: b.count, durable: w.durable, prev: w.prev, first: w.firstNeeded, tag: l.opt.Tag}
+	f := frame{blockLen: uint32(total), dirLen: uint32(len(b.head) - frameSize), count: b.count,
+		durable: w.durable, prev: w.prev, first: w.firstNeeded, tag: l.opt.Tag}
 	putFrame(b.head, f, seq, off)
 	bodies := off + int64(len(b.head))
 	for i := b.from; b == &w.b && i < len(w.arena); i++ {
@@ -504,7 +505,7 @@ func (l *Log) publish(items []*item) {
 
 // armSeal ensures that a block will soon state that the last writes are durable. Usually that is
 // the next block with writes. So armSeal starts a timer, and Step writes an empty block if there
-// has been no other when the timer ends. Without such a block recovery would take damage to the
+// has been no other when the timer ends. Without such a block recovery would take corruption of the
 // last writes for an unfinished write.
 func (l *Log) armSeal() {
 	if l.wr.durable <= l.wr.stated {

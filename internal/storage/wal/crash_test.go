@@ -216,7 +216,8 @@ func (m *model) readBack() error {
 		for _, e := range es {
 			w, known := m.past[i][e.Index]
 			if e.Index != lo || known && (w.Term != e.Term || !bytes.Equal(w.Data, e.Data)) {
-				return fmt.Errorf("group %d: entry %d of term %d (%d bytes), want %d of term %d (%d bytes); first %d last %d cp %d", i+1, e.Index, e.Term, len(e.Data), lo, w.Term, len(w.Data), first, s.last(), s.cp.Index)
+				return fmt.Errorf("group %d: entry %d of term %d (%d bytes), want %d of term %d (%d bytes); first %d last %d cp %d",
+					i+1, e.Index, e.Term, len(e.Data), lo, w.Term, len(w.Data), first, s.last(), s.cp.Index)
 			}
 			if tm, err := g.Term(lo); err != nil || tm != e.Term {
 				return fmt.Errorf("group %d: term of %d: %d %w, want %d", i+1, lo, tm, err, e.Term)
@@ -304,7 +305,8 @@ func sameState(l *Log, id uint64, s groupState) error {
 }
 
 func simOptions(fs vfs.FS) Options {
-	return Options{FS: fs, Dir: "/data/wal", Clock: clock.NewSim(time.Unix(1e9, 0)), FileBytes: 64 << 10, MaxBytes: 256 << 10, CacheBytes: 16 << 10, ExtentBytes: 2 << 10, Tag: 7}
+	return Options{FS: fs, Dir: "/data/wal", Clock: clock.NewSim(time.Unix(1e9, 0)),
+		FileBytes: 64 << 10, MaxBytes: 256 << 10, CacheBytes: 16 << 10, ExtentBytes: 2 << 10, Tag: 7}
 }
 
 // TestAckedWritesSurviveAnyPowerCut runs random operations on a disk that can lose, tear and

@@ -155,9 +155,9 @@ func settledLogWith(t testing.TB, seed uint64, closed bool, adjust func(*model, 
 	return takeImage(t, disk, "/data/wal"), m
 }
 
-// openDamaged opens a damaged log and checks that nothing is lost silently. Each group must be as
+// openDamaged opens a corrupt log and checks that nothing is lost silently. Each group must be as
 // it was, or have Damage; or Open must fail, and say where the damage is and what to do.
-// openDamaged returns the number of damaged groups, -1 if Open failed.
+// openDamaged returns the number of corrupt groups, -1 if Open failed.
 func openDamaged(t testing.TB, img image, m *model, exact bool) int {
 	t.Helper()
 	disk := img.disk(t, "/data/wal")
@@ -376,7 +376,7 @@ func FuzzOpenDamaged(f *testing.F) {
 		for p := in[1:]; len(p) >= 7; p = p[7:] {
 			name := logs[int(p[0])%len(logs)]
 			if p[0] == 0xff {
-				name, exact = anchorName, false // a lost end of the log can't be detected if the anchor is damaged, too
+				name, exact = anchorName, false // a lost end of the log can't be detected if the anchor is corrupt, too
 			}
 			if _, ok := img[name]; !ok {
 				continue
@@ -397,7 +397,7 @@ func FuzzOpenDamaged(f *testing.F) {
 	})
 }
 
-// TestAGroupMarkedDamagedStaysSo: a group that was marked as damaged stays damaged after restarts
+// TestAGroupMarkedDamagedStaysSo: a group that was marked as corrupt stays corrupt after restarts
 // and power cuts, and when it is carried forward. It accepts only Remove.
 func TestAGroupMarkedDamagedStaysSo(t *testing.T) {
 	disk := vfs.NewMem(1)

@@ -1,9 +1,9 @@
-// Package wal is the write-ahead log of a node. All Raft groups of the node share it: their
-// entries, hard states and checkpoints are made durable together.
+// Package wal is a node's write-ahead log. All Raft groups on the node share it, so that one fsync
+// makes the entries, hard states and checkpoints of many groups durable.
 //
 // A group commit takes all queued writes, writes them with one vectored write, and makes them
 // durable with one fdatasync. The files are filled with zeros ahead of the writes, and recycled.
-// docs/internals/wal-format.md describes the bytes, and how recovery tells damage from an
+// docs/internals/wal-format.md describes the bytes, and how recovery tells corruption from an
 // unfinished write.
 //
 // Two step functions do the work. Step writes. StepBackground prepares the next file, recycles old

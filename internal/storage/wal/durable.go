@@ -26,7 +26,7 @@ func (l *Log) replayDurably(all []*found, anchor pos) (r *replay, end pos, keep 
 	return l.replayFiles(all, anchor)
 }
 
-// soundBlocks reads [off, stop) from the file, and says whether it consists of sound blocks.
+// intactBlocks reads [off, stop) from the file, and says whether it consists of intact blocks.
 func (r *reader) soundBlocks(off, stop int64) (bool, error) {
 	r.drop()
 	defer r.drop()

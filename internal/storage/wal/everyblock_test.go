@@ -41,7 +41,7 @@ func damagesOf(t *testing.T, img image, dir string) (all [][]spot) {
 	return all
 }
 
-// Small limits split writes and copies over blocks and files. Whichever block is damaged, each
+// Small limits split writes and copies over blocks and files. Whichever block is corrupt, each
 // group is as it was written or has Damage, or Open refuses.
 func TestDamageToEveryBlockIsNoticed(t *testing.T) {
 	var refused, quarantined, unharmed int

@@ -207,8 +207,8 @@ func (s *fileSet) makeFile() (*file, error) {
 	return nf, f.Close()
 }
 
-// discard removes a file that could not be completed. It is no error if there is no file of this
-// name.
+// discard removes a file that could not be completed. It is not an error if there is no file of
+// this name.
 func (s *fileSet) discard(name string) error {
 	if err := s.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

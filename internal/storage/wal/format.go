@@ -102,7 +102,7 @@ type record struct {
 }
 
 const (
-	flagDamaged = 1 // of KindFullBegin: the Raft group is damaged
+	flagDamaged = 1 // of KindFullBegin: the Raft group is corrupt
 	flagAll     = 1 // of KindIndex: it lists all Raft groups, not only those with records in the previous file
 )
 
@@ -146,7 +146,7 @@ func encodeHeader(seq uint32, tag uint64) []byte {
 }
 
 // checkHeader verifies a file's first page. It returns ErrNewerFormat if the header is intact and
-// has a newer version. Later formats must keep the places of magic, version and checksum.
+// has a newer version. Later formats must keep the positions of magic, version and checksum.
 func checkHeader(b []byte, seq uint32) error {
 	if len(b) < headerSize || string(b[:8]) != headerMagic {
 		return fmt.Errorf("no log file header")
@@ -163,7 +163,7 @@ func checkHeader(b []byte, seq uint32) error {
 	return nil
 }
 
-// putFrame writes the frame to the first frameSize bytes of b. The block's directory is behind them
+// putFrame writes the frame to the first frameSize bytes of b. The block's directory is after them
 // already.
 func putFrame(b []byte, f frame, seq uint32, off int64) {
 	le.PutUint32(b[0:], blockMagic)
@@ -249,7 +249,7 @@ func encodeHardState(hs raftpb.HardState, mark uint64) []byte {
 	return b
 }
 
-// decodeMark returns the mark behind a hard state.
+// decodeMark returns the mark after a hard state.
 func decodeMark(b []byte) uint64 {
 	if len(b) < hardStateSize+8 {
 		return 0
@@ -267,8 +267,8 @@ func decodeHardState(b []byte) (raftpb.HardState, bool) {
 // hasLocal is set in the length of a ConfState that is followed by Checkpoint.Local.
 const hasLocal = 1 << 31
 
-// encodeBase returns the body of a record with a checkpoint: the damage of the Raft group if there
-// is any, the ConfState, the local part if there is one, and the state.
+// encodeBase returns the body of a record with a checkpoint: the corruption of the Raft group if
+// there is any, the ConfState, the local part if there is one, and the state.
 func encodeBase(cp *Checkpoint, d *Damage) ([]byte, error) {
 	conf, err := cp.ConfState.Marshal()
 	if err != nil {

@@ -71,7 +71,7 @@ type loc struct {
 	crc      uint32
 }
 
-// locBad stands in place of an entry's type if its data is damaged.
+// locBad stands in place of an entry's type if its data is corrupt.
 const locBad = 3
 
 // locPlaced says that off is an offset in an extent. seq is always the log file with the entry's
@@ -170,8 +170,8 @@ func (g *Group) runTerm(index uint64) uint64 {
 	return g.runs[i-1].term
 }
 
-// Damage returns the damage that recovery, a later read or MarkDamaged has found, nil if there is
-// none. A damaged group accepts only Remove. After that it may be created again, under a new
+// Damage returns the corruption that recovery, a later read or MarkDamaged has found, nil if there
+// is none. A corrupt group accepts only Remove. After that it may be created again, under a new
 // replica id.
 func (g *Group) Damage() *Damage {
 	g.mu.Lock()
@@ -229,8 +229,8 @@ func limit(es []raftpb.Entry, hi, maxBytes uint64) []raftpb.Entry {
 // entries' data is shared and must not be changed.
 //
 // Errors: raft.ErrCompacted; raft.ErrUnavailable; *CorruptionError if the file has changed since it
-// was written, which makes the group damaged; or those of the file system. Entries below the
-// checkpoint that are damaged, or that the disk can't read, count as compacted.
+// was written, which makes the group corrupt; or those of the file system. Entries below the
+// checkpoint that are corrupt, or that the disk can't read, count as compacted.
 func (g *Group) Entries(lo, hi, maxBytes uint64) ([]raftpb.Entry, error) {
 	g.mu.Lock()
 	switch {
@@ -314,8 +314,8 @@ func (g *Group) stageCheckpoint(it *item) {
 	}
 }
 
-// stageDamage stages the group's state as a damaged one: only its term and vote can still be
-// trusted. Damage that a read has found before is kept, and becomes durable only by this.
+// stageDamage stages the group's state as a corrupt one: only its term and vote can still be
+// trusted. Corruption that a read has found before is kept, and becomes durable only by this.
 func (g *Group) stageDamage(it *item, d Damage) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

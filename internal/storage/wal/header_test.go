@@ -2,7 +2,7 @@ package wal
 
 import "testing"
 
-// The blocks repeat the tag of their file's header. So a damaged header costs no record, and no
+// The blocks repeat the tag of their file's header. So a corrupt header costs no record, and no
 // later start or tool takes the blocks for those of another file.
 func TestADamagedHeaderCostsNothing(t *testing.T) {
 	img, m := settledLog(t, 1, false)

@@ -3,8 +3,8 @@ package wal
 import "github.com/chronik-go/chronik/internal/base/defaults"
 
 // Limits are the thresholds and batch sizes of work that the log does rarely. They do not change
-// the promises of the log. Tests make them small, so that a few operations trigger situations that
-// take hours in production. A field that is 0 has its default, which its comment names.
+// the guarantees of the log. Tests make them small, so that a few operations trigger situations
+// that take hours in production. A field that is 0 has its default, which its comment names.
 type Limits struct {
 	BlockBytes    int64  // bytes of bodies at which a block is full, so that recovery needs little memory. 8 MiB
 	DirBytes      int    // the same for a block's directory. 4 MiB

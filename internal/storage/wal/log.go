@@ -64,7 +64,7 @@ type pending struct {
 	idleDue bool   // Step is to end the extents of groups that write nothing (endIdleExtents)
 	sealDue bool   // Step is to write a block which states that the last writes are durable (armSeal)
 	stepDue bool   // the log has failed, and Step is to pass that on although the queue may be empty
-	discard uint32 // Step is to get rid of the files up to this one (noteUnreadable); 0: of none
+	discard uint32 // Step is to free the files up to this one (noteUnreadable); 0 means none
 	marked  marked
 }
 
@@ -228,9 +228,9 @@ func (l *Log) Checkpoint(group uint64, cp Checkpoint, done func(error)) {
 	l.enqueue(it, int64(cp.size()))
 }
 
-// MarkDamaged records durably that a group is damaged, for damage that recovery would not detect.
-// From then on the group accepts only Remove, also after a restart. done, if set, is called by Step
-// once that is durable. If the group is damaged already, its Damage stays the same.
+// MarkDamaged records durably that a group is corrupt, for corruption that recovery would not
+// detect. From then on the group accepts only Remove, also after a restart. done, if set, is called
+// by Step once that is durable. If the group is corrupt already, its Damage stays the same.
 func (l *Log) MarkDamaged(group uint64, d Damage, done func(error)) {
 	it := &item{kind: KindFullBegin, group: group, sync: true, done: done} // the same records as for a group that is carried forward
 	l.mu.Lock()
@@ -249,7 +249,7 @@ func (l *Log) MarkDamaged(group uint64, d Damage, done func(error)) {
 }
 
 // Remove removes a group. Its memory is freed at once. done, if set, is called by Step once the
-// removal is durable. Removing an unknown group is no error.
+// removal is durable. Removing an unknown group is not an error.
 func (l *Log) Remove(group uint64, done func(error)) {
 	it := &item{kind: KindRemove, group: group, sync: true, done: done}
 	l.mu.Lock()
@@ -309,7 +309,8 @@ func (l *Log) Stats() Stats {
 	s := Stats{MaxBytes: l.opt.MaxBytes, CacheBytes: l.cache.bytes.Load(),
 		Commits: l.stats.commits.Load(), Writes: l.stats.writes.Load(), Syncs: l.stats.syncs.Load(),
 		BytesWritten: l.stats.bytes.Load(), ExtentBytes: l.stats.placed.Load(), Switches: l.stats.switches.Load(), Recycled: l.stats.recycled.Load(),
-		Carried: l.stats.carried.Load(), CarriedBytes: l.stats.carriedBytes.Load(), ColdReads: l.stats.coldReads.Load(), LastSync: time.Duration(l.stats.lastSync.Load())}
+		Carried: l.stats.carried.Load(), CarriedBytes: l.stats.carriedBytes.Load(),
+		ColdReads: l.stats.coldReads.Load(), LastSync: time.Duration(l.stats.lastSync.Load())}
 	l.mu.Lock()
 	s.Groups, s.QueuedBytes, s.Err = len(l.groups), l.queued, l.err
 	l.mu.Unlock()

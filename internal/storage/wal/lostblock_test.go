@@ -9,7 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/vfs"
 )
 
-// withoutBlock opens a copy of a closed log in which the frame of one block is damaged. It is the
+// withoutBlock opens a copy of a closed log in which the frame of one block is corrupt. It is the
 // last block with a record that match accepts.
 func withoutBlock(t *testing.T, o Options, match func(Record) bool) *Log {
 	t.Helper()

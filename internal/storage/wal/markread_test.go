@@ -7,7 +7,7 @@ import (
 )
 
 // A read has found damage that the next start does not find. The mark must be written although the
-// group is damaged already.
+// group is corrupt already.
 func TestAMarkOutlastsDamageThatOnlyAReadHasFound(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o, _ := memOptions(disk)

@@ -47,13 +47,13 @@ type Options struct {
 	// own, if it has a Placer. While all groups together write twice as much, less is enough. In
 	// either case it must write a 64th of it in each group commit. The default is 4 MiB.
 	ExtentBytes int64
-	// Checksum returns the CRC-32C of the data of an entry in an extent. It need not read all bytes
-	// if it knows their CRC from elsewhere. If they have changed in memory since then, the next
-	// read of the entry finds that, and only its group is damaged. The default sums the bytes.
+	// Checksum returns the CRC-32C of the data of an entry in an extent. It need not read all bytes if
+	// it knows their CRC from elsewhere. If they have changed in memory since then, the next read of
+	// the entry finds that, and only its group is corrupt. The default reads all bytes.
 	//
-	// Entries in the log's own blocks are always summed. Recovery takes the last block for an
-	// unfinished write if a checksum in it does not match, and would drop the records of all groups
-	// in it.
+	// Entries in the log's own blocks are always checksummed in full. Recovery takes the last block
+	// for an unfinished write if a checksum in it does not match, and would drop the records of all
+	// groups in it.
 	Checksum func([]byte) uint32
 	// Tag is written to the header and to each block of the files that this Open begins. Clients
 	// must not know it. Otherwise the data of their entries could pass for blocks, because the
@@ -127,7 +127,7 @@ var (
 	// changed.
 	ErrNewerFormat = errors.New("wal: the log was written in a newer format")
 	// ErrCorrupt is matched by every *CorruptionError.
-	ErrCorrupt = errors.New("wal: the log is damaged")
+	ErrCorrupt = errors.New("wal: the log is corrupt")
 	// ErrClosed is the outcome of writes after Close.
 	ErrClosed = errors.New("wal: closed")
 	// ErrUnknownGroup is the outcome of writes for a Raft group that was never created, or was
@@ -139,8 +139,8 @@ var (
 	// entries, or replace entries below its checkpoint. That is a mistake of the caller. Nothing
 	// was written.
 	ErrOutOfOrder = errors.New("wal: write out of order")
-	// ErrDamaged is the outcome of writes for a damaged Raft group, which can only be removed.
-	ErrDamaged = errors.New("wal: the group is damaged")
+	// ErrDamaged is the outcome of writes for a corrupt Raft group, which can only be removed.
+	ErrDamaged = errors.New("wal: the group's log is corrupt")
 	// ErrNoReserve is matched by Stats.SpaceErr: the disk is too full to prepare the next file.
 	// Writes still succeed. The caller should refuse all writes that it can refuse until
 	// Stats.SpaceErr is nil again.
@@ -150,15 +150,15 @@ var (
 // CorruptionError means that durable bytes of the log have changed or are missing.
 type CorruptionError struct {
 	File   string // path of the file
-	Offset int64  // where the damage begins, in bytes
+	Offset int64  // where the corruption begins, in bytes
 	Reason string
-	// Groups are the Raft groups that the damage affects, if they are known.
+	// Groups are the Raft groups that the corruption affects, if they are known.
 	Groups []uint64
 }
 
 // Error implements error.
 func (e *CorruptionError) Error() string {
-	return fmt.Sprintf("wal: %s is damaged at offset %d: %s", e.File, e.Offset, e.Reason)
+	return fmt.Sprintf("wal: %s is corrupt at offset %d: %s", e.File, e.Offset, e.Reason)
 }
 
 // Is makes every CorruptionError match ErrCorrupt.

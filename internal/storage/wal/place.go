@@ -102,7 +102,7 @@ type extentWriter struct {
 	kept      []*extent.File // extents that could not be released, because the log has failed
 }
 
-// cut says that the entries behind the first size bytes of an extent are replaced.
+// cut says that the entries after the first size bytes of an extent are replaced.
 type cut struct {
 	*placed
 	size int64
@@ -234,10 +234,10 @@ func (l *Log) place(it *item) {
 // measure adds an item to the group's write rate, and says whether the group writes enough for an
 // extent. It ends the extent of a group that writes little.
 //
-// An extent saves bytes, and costs a sync in each group commit. The size of a group's pieces tells
-// which the disk is short of, however fast it is: if it can't take the bytes, writes wait for each
-// other, and the pieces grow. They count only under load, and after a run of writes, because
-// each extent makes a segment.
+// An extent saves writing bytes twice, and costs an extra sync in each group commit. The size of a
+// group's pieces shows whether throughput or IOPS is the bottleneck, however fast the disk is: if
+// it lacks throughput, writes queue up and the pieces grow. Large pieces count only under load and
+// after sustained writes, because each extent becomes a segment.
 func (l *Log) measure(g *Group, it *item) (busy bool) {
 	now, commit, n := l.opt.Clock.Now(), l.stats.commits.Load(), int64(0)
 	for i := range it.entries {
@@ -286,7 +286,8 @@ func (l *Log) beginExtent(g *Group) bool {
 		return false
 	}
 	if err != nil {
-		l.opt.Logger.Warn("a busy group's entries are written twice, because it can't have a file of its own", slog.Uint64("group", g.id), slog.Any("error", err))
+		l.opt.Logger.Warn("a busy Raft group's entries are written twice, because its extent file can't be created",
+			slog.Uint64("group", g.id), slog.Any("error", err))
 		l.wr.extents.none = now.Add(retryInterval)
 		return false
 	}
@@ -524,9 +525,9 @@ func (l *Log) freeExtents(items []*item) {
 // not needed are synced first. If that fails, a restart may need the extents, so they stay until
 // then.
 //
-// No block may state that sync yet, so a cut of the extent could make a cached block look
-// unfinished after a power cut. A segment cuts only an extent of which it lacks a part, and it has
-// all entries below a checkpoint. Extents released for another reason need stateDurable first.
+// No block may state that sync yet, so truncating the extent could make a cached block look
+// unfinished after a power cut. A segment truncates only an extent of which it lacks a part, and it
+// has all entries below a checkpoint. Extents released for another reason need stateDurable first.
 func (l *Log) release(free []*extent.File) {
 	if len(free) == 0 {
 		return

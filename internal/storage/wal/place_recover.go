@@ -119,7 +119,8 @@ type unsyncedData struct {
 	at   loc
 }
 
-// makePlacedDurable is makeDurable for extents. It says whether all data still has its checksum.
+// makePlacedDurable is makeDurable for extents. It says whether all data still matches its
+// checksum.
 func (l *Log) makePlacedDurable(data []unsyncedData) (bool, error) {
 	all := true
 	for _, d := range data {
@@ -141,7 +142,7 @@ func (l *Log) makePlacedDurable(data []unsyncedData) (bool, error) {
 	return all, nil
 }
 
-// sound says whether the data at c, in the extent f, has its checksum.
+// intact reports whether the data at c, in the extent f, matches its checksum.
 func (c loc) sound(f vfs.File, name string) (bool, error) {
 	r := reader{lim: &defaultLimits, f: f, name: name, size: int64(c.off) + c.bytes()}
 	crc, err := r.checksum(int64(c.off), c.bytes(), nil)
@@ -184,7 +185,7 @@ func (g *Group) closeExtents() {
 	}
 }
 
-// checkPlaced marks the live entries whose data in an extent does not have its checksum.
+// checkPlaced marks the live entries whose data in an extent does not match its checksum.
 func (g *Group) checkPlaced() error {
 	for i := g.firstLive(); i < len(g.locs); i++ {
 		c := &g.locs[i]
@@ -240,8 +241,9 @@ type leftover struct {
 	early bool
 }
 
-// boundCopies keeps what a start would copy near twice MaxBytes, however many groups have extents.
-// Above that, it asks those for a checkpoint that have at least the mean. The writer calls it.
+// boundCopies keeps the bytes that a restart would copy near twice MaxBytes, however many groups
+// have extents. Above that, it requests a checkpoint from each group whose live bytes are at least
+// the average. The writer calls it.
 func (l *Log) boundCopies() {
 	type share struct {
 		group, last uint64
@@ -264,10 +266,11 @@ func (l *Log) boundCopies() {
 	}
 }
 
-// beginBytes is the space that a start needs for the new log file and its first zeros.
+// beginBytes is the space that startup needs for the new log file and its first zeros.
 const beginBytes = 2 * zeroChunk
 
-// room returns how many bytes a start needs, and how many the disk and the spare files have.
+// startupSpace returns how many bytes startup needs, and how many the disk and the spare files
+// have.
 func (l *Log) room() (need, free int64) {
 	for _, g := range l.groups {
 		if g.hasPlaced() {
@@ -277,7 +280,7 @@ func (l *Log) room() (need, free int64) {
 	need += need/8 + beginBytes // with the log's own bytes
 	space, err := l.opt.FS.FreeSpace(l.opt.Dir)
 	if err != nil {
-		return need, need // the writes find out
+		return need, need // if space is short, the writes will fail
 	}
 	free = int64(space)
 	for _, spare := range l.files.spares {
@@ -288,10 +291,11 @@ func (l *Log) room() (need, free int64) {
 	return need, free
 }
 
-// makeRoom is for a disk with less free space than the start needs. It removes early leftovers
-// until the new log file has space. emptyExtents removes the others before it copies entries.
-// makeRoom returns an error if the copies would still not fit. Without this check the start would
-// fail while it copies, and each attempt would use up more of the space that is left.
+// freeForStartup is for a disk with less free space than the start needs. It removes early
+// leftovers until the new log file has space. emptyExtents removes the others before it copies
+// entries. freeForStartup returns an error if the copies would still not fit. Without this check
+// the start would fail while it copies, and each attempt would use up more of the space that is
+// left.
 func (s *fileSet) makeRoom(left []leftover, need, free int64) error {
 	var later int64
 	for _, x := range left {
@@ -311,7 +315,8 @@ func (s *fileSet) makeRoom(left []leftover, need, free int64) error {
 	if free >= need || need == beginBytes { // without copies, begin finds out, and may need less
 		return nil
 	}
-	return fmt.Errorf("wal: %d MiB of records that were being written when the node stopped must be copied, and the disk of %s has %d MiB free; make room on it: %w",
+	return fmt.Errorf("wal: %d MiB of records that were being written when the node stopped must be copied, "+
+		"and the disk of %s has %d MiB free; free up space on it: %w",
 		need>>20+1, s.dir, free>>20, syscall.ENOSPC)
 }
 
@@ -378,6 +383,7 @@ func (l *Log) noteUnremoved(err error) {
 		if at := (*fs.PathError)(nil); errors.As(err, &at) {
 			file = at.Path
 		}
-		l.opt.Logger.Warn("cannot remove a busy group's file; the next start removes it", slog.String("dir", l.opt.Dir), slog.String("file", file), slog.Any("error", err))
+		l.opt.Logger.Warn("cannot remove an extent file; it will be removed at the next startup",
+			slog.String("dir", l.opt.Dir), slog.String("file", file), slog.Any("error", err))
 	}
 }

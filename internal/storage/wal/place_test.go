@@ -450,7 +450,7 @@ func TestAFailedCheckpointReleasesNoExtent(t *testing.T) {
 	}
 }
 
-// An entry was damaged in memory after its checksum was known, and a power cut follows. That must
+// An entry was corrupted in memory after its checksum was known, and a power cut follows. That must
 // harm no other group. If the entry is in an extent, this holds once the next block has been
 // written, which says that the extent was.
 func TestDamageInMemoryHarmsNoOtherGroup(t *testing.T) {

@@ -36,7 +36,7 @@ type block struct {
 	frame
 	off    int64
 	recs   []record
-	bad    []bool   // the record's body does not have its checksum
+	bad    []bool   // the record's body does not match its checksum
 	body   [][]byte // bodies of records that are not entries
 	anyBad bool     // one of bad is true
 }
@@ -75,7 +75,7 @@ func (r *reader) at(off, n int64) ([]byte, error) {
 func (r *reader) drop() { r.buf, r.start, r.n, r.dir = nil, 0, 0, nil }
 
 // readHeader takes the tag from the file's header. fault is the result of checkHeader. If the
-// header is damaged, the tag of the first valid block counts.
+// header is corrupt, the tag of the first valid block counts.
 func (r *reader) readHeader() (fault, err error) {
 	head, err := r.at(0, headerSize)
 	if err != nil {

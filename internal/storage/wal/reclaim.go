@@ -32,8 +32,8 @@ type pressure struct {
 	// most is how many live bytes a group may have to be carried forward to free the oldest file:
 	// the fuller the log, the more. It is 0 if the file may stay.
 	most int64
-	// patient says that the file is freed for an unreadable block, which is not worth a group that
-	// is marked as damaged.
+	// bestEffort means that the file is freed only because it has an unreadable block. That does not
+	// justify marking a group as corrupt if its entries can't be read.
 	patient bool
 }
 
@@ -229,8 +229,8 @@ func (l *Log) pinning(seq uint32) []*Group {
 	return groups
 }
 
-// readLive reads a group's live entries that are not in memory. With mark, a damaged entry makes
-// the group damaged.
+// readLive reads a group's live entries that are not in memory. With mark, a corrupt entry makes
+// the group corrupt.
 func (l *Log) readLive(g *Group, mark bool) (carried, bool) {
 	g.mu.Lock()
 	c := carried{g: g, from: g.cp.Index + 1}
@@ -240,7 +240,7 @@ func (l *Log) readLive(g *Group, mark bool) (carried, bool) {
 	for at := c.from; at < to && !damaged; {
 		es, err := g.readFile(at, to, carryMax, mark)
 		if err != nil || len(es) == 0 {
-			return c, g.Damage() != nil // if the read has found damage, the group is carried forward as damaged
+			return c, g.Damage() != nil // if the read has found corruption, the group is carried forward as corrupt
 		}
 		c.old = append(c.old, es...)
 		at += uint64(len(es))

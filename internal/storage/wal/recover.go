@@ -29,9 +29,9 @@ type found struct {
 }
 
 // Open opens the log in o.Dir, which it creates if it is missing, and recovers the groups.
-// Group.Damage returns the damage of a single group. Errors: ErrLocked; ErrEmpty; ErrNewerFormat;
-// *CorruptionError if it is not known which groups the damage affects, and then nothing was
-// changed; or those of the file system.
+// Group.Damage returns the corruption of a single group. Errors: ErrLocked; ErrEmpty;
+// ErrNewerFormat; *CorruptionError if it is not known which groups the corruption affects, and then
+// nothing was changed; or those of the file system.
 func Open(o Options) (*Log, error) {
 	if err := o.fill(); err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func (l *Log) openFiles() (all []*found, err error) {
 			return all, err
 		}
 		if f.header != nil {
-			l.opt.Logger.Warn("a log file has a damaged header", slog.String("file", f.name), slog.Any("reason", f.header), slog.Bool("blocks", !f.blank))
+			l.opt.Logger.Warn("a write-ahead log file has a corrupt header", slog.String("file", f.name), slog.Any("reason", f.header), slog.Bool("blocks", !f.blank))
 		}
 	}
 	return all, nil

@@ -185,7 +185,8 @@ func TestScanShowsEveryRecord(t *testing.T) {
 		}
 	}
 	scan()
-	if want := map[Kind]int{KindIndex: 1, KindCreate: 2, KindEntry: 3, KindHardState: 1, KindCheckpoint: 1, KindInstall: 1, KindRemove: 1}; !maps.Equal(kinds, want) {
+	if want := map[Kind]int{KindIndex: 1, KindCreate: 2, KindEntry: 3, KindHardState: 1, KindCheckpoint: 1,
+		KindInstall: 1, KindRemove: 1}; !maps.Equal(kinds, want) {
 		t.Errorf("%v, want %v", kinds, want)
 	}
 	if !maps.EqualFunc(img, takeImage(t, disk, o.Dir), slices.Equal[[]byte]) {

@@ -14,10 +14,10 @@ import (
 var probeHeadless = probe.New("entries that were carried forward outlived the file in which their group's state began")
 
 // replay rebuilds the groups from the files. For each invalid block it decides whether the block is
-// damaged, or an unfinished write at the end of the log (rule 8 of docs/internals/raft.md). Each
+// corrupt, or an unfinished write at the end of the log (rule 8 of docs/internals/raft.md). Each
 // block states up to which position the log was durable when it was written:
 //   - An invalid block below the largest of these positions was durable, and may have been
-//     acknowledged. It is damaged.
+//     acknowledged. It is corrupt.
 //   - An invalid block at or above it is an unfinished write. The log ends before it.
 type replay struct {
 	log       *Log
@@ -26,7 +26,7 @@ type replay struct {
 	missing   []uint32 // files that later ones refer to
 	first     uint32   // the oldest file needed: the largest that a block states
 	anchor    pos      // everything below was durable, even if no block states it
-	hasDamage bool     // a block is damaged, or a part of a file is missing
+	hasDamage bool     // a block is corrupt, or a part of a file is missing
 	unsynced  []unsyncedData
 	lacking   string // path of the extent that shows the last block to be an unfinished write
 
@@ -47,8 +47,8 @@ type unreadable struct {
 	reason   string
 }
 
-// replayFiles replays all files. If it finds damage, it replays those files again that are needed.
-// Damage to older files, which may be partly overwritten, affects no group.
+// replayFiles replays all files. If it finds corruption, it replays those files again that are
+// needed. Corruption in older files, which may be partly overwritten, affects no group.
 func (l *Log) replayFiles(all []*found, anchor pos) (r *replay, end pos, keep []*found, err error) {
 	r = &replay{log: l, groups: map[uint64]*replayed{}, earlier: map[uint64]uint64{}, anchor: anchor}
 	end, keep, err = r.run(all)
@@ -64,7 +64,7 @@ func (l *Log) replayFiles(all []*found, anchor pos) (r *replay, end pos, keep []
 	return r, end, keep, err
 }
 
-// foundDamage says whether a run, which returned err, has found any damage.
+// foundDamage says whether a run, which returned err, has found any corruption.
 func (r *replay) foundDamage(err error) bool {
 	if err != nil || r.hasDamage || len(r.missing) > 0 {
 		return true
@@ -101,7 +101,7 @@ func (r *replay) run(all []*found) (end pos, keep []*found, err error) {
 		}
 		keep = append(keep, f)
 	}
-	// The end comes first: without the last file, unused space in the one before looks damaged.
+	// The end comes first: without the last file, unused space in the one before looks corrupt.
 	if err := r.checkEnd(end); err != nil {
 		return 0, nil, err
 	}
@@ -237,9 +237,9 @@ func (r *replay) file(f *found, limit int64, tail bool) (int64, error) {
 			}
 			return off, nil
 		}
-		// Otherwise it was durable, and is damaged.
+		// Otherwise it was durable, and is corrupt.
 		r.hasDamage = true
-		if ok { // the directory is valid, so it is known which records are damaged
+		if ok { // the directory is valid, so it is known which records are corrupt
 			r.apply(f, b)
 			off = b.end()
 			continue
@@ -289,7 +289,7 @@ func (r *replay) checkLive(files []*found) error {
 }
 
 // checkNeeded removes the files from keep that are not needed any more. It returns an error if
-// others are missing, or have damage of which it is not known which groups it affects.
+// others are missing, or have corruption of which it is not known which groups it affects.
 func (r *replay) checkNeeded(keep *[]*found) error {
 	for len(*keep) > 0 && (*keep)[0].seq < r.first {
 		*keep = (*keep)[1:]
@@ -321,8 +321,8 @@ type replayed struct {
 	cpDamage *Damage    // of the latest checkpoint; a later checkpoint makes it irrelevant
 	full     *fullState // being read
 	removed  pos        // of the removal record; 0: the group was not removed
-	// doubt is an unreadable range that may have held records of the group before the first one
-	// that was found. It is damage unless later records tell the last index and the hard state.
+	// doubt is an unreadable range that may have held records of the group before the first one that
+	// was found. It counts as corruption unless later records tell the last index and the hard state.
 	doubt *unreadable
 }
 
@@ -351,7 +351,7 @@ func (r *replay) group(id uint64) *replayed {
 	return g
 }
 
-// markDamaged records damage to the group, unless it has some already. A state that is being
+// markDamaged records corruption of the group, unless it has some already. A state that is being
 // carried forward does not count then, because its last entries may be missing.
 func (g *replayed) markDamaged(file string, off int64, reason string) {
 	if g.removed = 0; g.full != nil {
@@ -429,7 +429,7 @@ func (r *replay) index(f *found, rec *record, body []byte, bad bool) {
 }
 
 // apply applies a record of the group. c is where its body is, and bad says that the body is
-// damaged.
+// corrupt.
 func (g *replayed) apply(file string, at pos, rec *record, c loc, body []byte, bad bool) {
 	if rec.kind == KindCreate && g.removed != 0 && rec.seq == 1 {
 		g.count.n = 0 // the group was created again after its tombstone had been removed, and that file has not been reused yet
@@ -552,7 +552,7 @@ func (g *replayed) checkpoint(file string, at pos, cp Checkpoint) {
 	}
 }
 
-// fullEnd replaces everything known of the group, including its damage, by the state that was
+// fullEnd replaces everything known of the group, including its corruption, by the state that was
 // carried forward.
 func (g *replayed) fullEnd() {
 	s := g.full
@@ -607,7 +607,7 @@ func (r *replay) build(first uint32) []*counter {
 		}
 		g.finish(first)
 		if d := g.damage; d != nil {
-			l.opt.Logger.Error("a group's log is damaged: its replica is quarantined until it is replaced", slog.Uint64("group", id),
+			l.opt.Logger.Error("a Raft group's log is corrupt: its replica is quarantined until it is replaced", slog.Uint64("group", id),
 				slog.String("file", d.File), slog.Int64("offset", d.Offset), slog.String("reason", d.Reason))
 		}
 		l.groups[id] = g.Group
@@ -617,8 +617,8 @@ func (r *replay) build(first uint32) []*counter {
 	return counts
 }
 
-// finish completes a group after all files have been read: it finds the remaining kinds of damage,
-// and makes the readers' view.
+// finish completes a group after all files have been read: it finds the remaining kinds of
+// corruption, and makes the readers' view.
 func (g *replayed) finish(first uint32) {
 	if u := g.doubt; u != nil && (!g.exact || g.w.hsPos == 0) {
 		g.markDamaged(u.f.name, u.off, u.reason)
@@ -648,9 +648,9 @@ func (g *replayed) finish(first uint32) {
 		g.markDamaged(fileName(g.log.opt.Dir, g.locs[0].seq), int64(g.locs[0].off), fmt.Sprintf("entries %d to %d are missing", g.w.cpIndex+1, g.locFirst-1))
 	}
 	if g.damage != nil {
-		// Only the group's term and vote can still be trusted. It is made to need the oldest file,
-		// so that it is soon carried forward as damaged. Otherwise its records could disappear, and
-		// the group would look as if it had never existed.
+		// Only the group's term and vote can still be trusted. It is made to need the oldest file, so
+		// that it is soon carried forward as corrupt. Otherwise its records could disappear, and the
+		// group would look as if it had never existed.
 		g.reset(g.cp)
 		at := mkPos(first, 0)
 		g.w.cpPos, g.w.hsPos, g.w.cpIndex = at, at, g.cp.Index

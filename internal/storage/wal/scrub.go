@@ -16,8 +16,8 @@ type Scrubber struct {
 	off  int64
 }
 
-// Hit is damage that a Scrubber has found. Group is the group that needs the damaged bytes, 0 if
-// there is none.
+// Hit describes corruption that a Scrubber has found. Group is the group that needs the corrupt
+// bytes, 0 if there is none.
 type Hit struct {
 	Group  uint64
 	Damage Damage
@@ -80,9 +80,9 @@ func (c *Scrubber) Step(max int64) (out Scrubbed, err error) {
 	return out, nil
 }
 
-// noteUnreadable has the log free its files up to seq, which has an unreadable block. A start can't
-// tell whether a group needed that block: it would take the block's groups out, or fail. On a
-// nearly full disk, where the copies could stop the log, this waits for the scrubber's next pass.
+// noteUnreadable has the log free its files up to seq, which has an unreadable block. A restart
+// can't tell whether a group needed that block: it would quarantine the block's groups, or fail. On
+// a nearly full disk, where the copies could stop the log, this waits for the scrubber's next pass.
 func (c *Scrubber) noteUnreadable(seq uint32) {
 	l := c.log
 	if !l.hasAmpleSpace() {
@@ -121,7 +121,7 @@ func (c *Scrubber) file() (f *file, limit int64) {
 	return nil, 0
 }
 
-// badRecords returns a Hit for each record of b whose body is damaged.
+// badRecords returns a Hit for each record of b whose body is corrupt.
 func (l *Log) badRecords(f *file, b *block) (out []Hit) {
 	at := b.off + frameSize + int64(b.dirLen)
 	for i := range b.recs {
@@ -143,8 +143,8 @@ func (l *Log) badRecords(f *file, b *block) (out []Hit) {
 
 // hits returns a Hit for each of the given groups that needs bytes of [off, end) of a file, or
 // whose checkpoint or hard state is in the block at offset block. If there is none, it returns one
-// without a group, unless damage in this file has taken one of the groups out: that group has
-// forgotten its records, and may have needed these bytes.
+// without a group, unless corruption in this file has caused one of the groups to be quarantined:
+// that group has forgotten its records, and may have needed these bytes.
 func (l *Log) hits(groups []uint64, f *file, off, end, block int64, reason string) (out []Hit) {
 	d := Damage{File: f.name, Offset: off, Reason: reason}
 	known := false

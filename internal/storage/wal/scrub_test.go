@@ -114,8 +114,8 @@ func TestScrubFindsWhatARestartWould(t *testing.T) {
 	t.Logf("%d of %d flips found; the others lie in padding", found, flips)
 }
 
-// Groups share blocks, but a damaged record affects only its own group. Otherwise the scrubber
-// could report the metadata as damaged, which stops the node until its data directory is emptied.
+// Groups share blocks, but a corrupt record affects only its own group. Otherwise the scrubber
+// could report the metadata as corrupt, which stops the node until its data directory is emptied.
 func TestScrubBlamesTheGroupWhoseRecordIsDamaged(t *testing.T) {
 	fs, o, l := threeGroups(t)
 	for l.Step() {

@@ -12,7 +12,7 @@ import (
 )
 
 // Without the anchor, recovery tells damage from an unfinished write by the durable positions that
-// later blocks state, also in the last file. An invalid block below such a position is damaged.
+// later blocks state, also in the last file. An invalid block below such a position is corrupt.
 func TestDamageBelowALaterBlockIsNotATornTail(t *testing.T) {
 	harmed := 0
 	for seed := range uint64(1 + *crashSeeds/5) {

@@ -50,7 +50,7 @@ type Write struct {
 	Done func(error)
 }
 
-// Damage says where the log of a Raft group is damaged. Its replica must not vote, since votes may
+// Damage says where the log of a Raft group is corrupt. Its replica must not vote, since votes may
 // be lost, and is replaced.
 type Damage struct {
 	File   string

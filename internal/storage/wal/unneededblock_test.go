@@ -83,8 +83,8 @@ func TestAStartSurvivesAnUnneededBlockThatTheScrubberHasFound(t *testing.T) {
 	}
 }
 
-// Freeing a file for its invalid block may meet a damaged live entry. The group has applied it, so
-// a checkpoint makes it unneeded. The group must not be marked as damaged for good before it could
+// Freeing a file for its invalid block may meet a corrupt live entry. The group has applied it, so
+// a checkpoint makes it unneeded. The group must not be marked as corrupt for good before it could
 // give one, and the scrubber must still report the entry.
 func TestFreeingAnInvalidBlockLetsACheckpointCoverADamagedEntry(t *testing.T) {
 	disk := vfs.NewMem(1)
@@ -284,7 +284,7 @@ func logWithInvalidBlock(t *testing.T, groups, live uint64) (*Log, *vfs.Mem) {
 	return l, disk
 }
 
-// wantSoundStart checks that a start after a power cut finds so many groups, and no damage.
+// wantHealthyStart checks that a start after a power cut finds so many groups, and no damage.
 func wantSoundStart(t *testing.T, disk *vfs.Mem, dir string, groups int) {
 	t.Helper()
 	got, err := Verify(disk.CrashClone(1), dir)

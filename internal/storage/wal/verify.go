@@ -18,7 +18,7 @@ type Report struct {
 	Empty  bool   // no file has a block
 	End    string // file and offset at which the log ends
 	Groups []GroupReport
-	// Corrupt is damage for which Open would fail, because it is not known which Raft groups it
+	// Corrupt describes corruption for which Open would fail, because it is not known which Raft groups it
 	// affects. Nil: there is none.
 	Corrupt *CorruptionError
 }
@@ -30,13 +30,13 @@ type GroupReport struct {
 	Checkpoint  Checkpoint
 	First, Last uint64  // indexes of the first and the last entry
 	Damage      *Damage // nil: there is none
-	// Entries are those behind the checkpoint, committed or not, if Verify was asked for them.
+	// Entries are those after the checkpoint, committed or not, if Verify was asked for them.
 	Entries []raftpb.Entry
 }
 
 // Verify reads a log directory as Open does, and changes nothing. It takes no lock, so while a
-// server uses the directory it may report a file that is being reused as damaged. Errors are those
-// of the file system, and ErrNewerFormat. It returns the entries of the sound groups in read.
+// server uses the directory it may report a file that is being reused as corrupt. Errors are those
+// of the file system, and ErrNewerFormat. It returns the entries of the healthy groups in read.
 func Verify(fsys vfs.FS, dir string, read ...uint64) (Report, error) {
 	return Walk(fsys, dir, func(g *GroupReport, entries func() ([]raftpb.Entry, error)) (err error) {
 		if slices.Contains(read, g.Group) {
@@ -47,9 +47,10 @@ func Verify(fsys vfs.FS, dir string, read ...uint64) (Report, error) {
 }
 
 // Walk is Verify, and calls visit for each group. During that call, entries returns the entries
-// behind the group's checkpoint, or none if the group is damaged.
+// after the group's checkpoint, or none if the group is corrupt.
 func Walk(fsys vfs.FS, dir string, visit func(g *GroupReport, entries func() ([]raftpb.Entry, error)) error) (rep Report, err error) {
-	l := &Log{opt: Options{FS: fsys, Dir: dir, Logger: slog.New(slog.DiscardHandler), Limits: defaultLimits}, groups: map[uint64]*Group{}, removed: map[uint64]*tombstone{}}
+	l := &Log{opt: Options{FS: fsys, Dir: dir, Logger: slog.New(slog.DiscardHandler), Limits: defaultLimits},
+		groups: map[uint64]*Group{}, removed: map[uint64]*tombstone{}}
 	names, err := fsys.List(dir)
 	if err != nil {
 		return rep, fmt.Errorf("wal: %w", err)
@@ -107,7 +108,7 @@ func Walk(fsys vfs.FS, dir string, visit func(g *GroupReport, entries func() ([]
 	return rep, nil
 }
 
-// readLive reads the entries behind the checkpoint of a group that Walk has found.
+// readLive reads the entries after the checkpoint of a group that Walk has found.
 func readLive(g *Group) ([]raftpb.Entry, error) {
 	if g.damage != nil || g.last <= g.cp.Index {
 		return nil, nil

@@ -1,4 +1,4 @@
-// Package docpage finds the pages of the manual, and compares those that are made from code with the code.
+// Package docpage locates the pages of the manual, and checks that the generated ones are up to date.
 package docpage
 
 import (
@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Command writes all of the pages that are made from code.
+// Command regenerates all generated pages.
 const Command = "make docs"
 
 // packageDir is the directory in which go test starts a package's tests. A test may leave it later.

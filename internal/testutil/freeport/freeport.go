@@ -1,4 +1,4 @@
-// Package freeport finds ports to run servers on in tests.
+// Package freeport reserves free ports for test servers.
 package freeport
 
 import (
@@ -137,7 +137,7 @@ func current(f *os.File, name string) bool {
 	return err == nil && os.SameFile(mine, now)
 }
 
-// give removes the files of claims, and ends them.
+// give removes the lock files of claims, and releases the locks.
 func give(claims []*os.File) {
 	for _, f := range claims {
 		os.Remove(f.Name())

@@ -1,4 +1,4 @@
-// Package leaktest finds goroutines that a package's tests leave behind.
+// Package leaktest detects goroutines that a package's tests leak.
 package leaktest
 
 import (
@@ -10,9 +10,9 @@ import (
 	"go.uber.org/goleak"
 )
 
-// patience is how long goroutines without an owner to wait for them (a fake's answer, the end of a
-// client library's connection) have to end after the last test. A leaked goroutine is there for
-// good; goleak's own fraction of a second is too little on a busy machine.
+// gracePeriod is how long unowned goroutines (a fake that is still responding, a client library
+// that is closing a connection) may take to exit after the last test. A leaked goroutine never
+// exits, and goleak's default of a fraction of a second is too short on a busy machine.
 const patience = 30 * time.Second
 
 // Main runs a package's tests as its TestMain, and fails if they leave goroutines behind.
@@ -27,8 +27,8 @@ func Main(m *testing.M) {
 	os.Exit(code)
 }
 
-// settle waits until there is no goroutine but its caller's, and returns those that are there after
-// a while.
+// settle waits until only the caller's goroutine is left. After the grace period it returns an
+// error that lists the others.
 func settle(patience time.Duration) error {
 	for deadline := time.Now().Add(patience); ; {
 		err := goleak.Find()

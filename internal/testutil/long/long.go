@@ -1,6 +1,6 @@
-// Package long decides how much tests do. A plain "go test ./..." leaves out the slow ones. With
-// CHRONIK_LONG=1 they run too, and others repeat more. "make long" runs just these two kinds, which
-// test/longtests finds by their use of this package.
+// Package long separates quick tests from slow ones. A plain "go test ./..." skips the slow ones.
+// With CHRONIK_LONG=1 they run too, and others run more iterations. "make long" runs only these two
+// kinds, which test/longtests finds by their use of this package.
 package long
 
 import (

@@ -1,5 +1,5 @@
-// Package numbered checks that readers get the right records. Writers number their records. A
-// Ledger stores the outcome of each write, and a Reading stores the records that a reader gets. The
+// Package numbered verifies delivery guarantees in tests. Writers number their records. A Ledger
+// stores the outcome of each write, and a Reading stores the records that a reader gets. The
 // package does not depend on a server, so it checks clients of the simulator, of real servers and
 // of Apache Kafka alike, by these rules:
 //
@@ -21,7 +21,7 @@ type Stream struct {
 	Partition int32
 }
 
-// Fate is the outcome of a write, as far as the writer knows.
+// Outcome is the result of a write, as far as the writer knows.
 type Fate uint8
 
 const (
@@ -32,15 +32,15 @@ const (
 	Aborted
 )
 
-// Ledger has the fates of all records that were written to a topic, from its creation to its
+// Ledger has the outcomes of all records that were written to a topic, from its creation to its
 // deletion. It may be used from several goroutines, and its zero value is empty.
 type Ledger struct {
 	mu      sync.Mutex
 	records map[Stream][]Fate
 }
 
-// Next returns the number for a stream's next record. The record's fate is Unsure until Settle is
-// called.
+// Next returns the number for a stream's next record. The record's outcome is Unsure until Settle
+// is called.
 func (l *Ledger) Next(s Stream) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -51,14 +51,14 @@ func (l *Ledger) Next(s Stream) int {
 	return len(l.records[s]) - 1
 }
 
-// Settle sets the fate of a record.
+// Settle sets the outcome of a record.
 func (l *Ledger) Settle(s Stream, number int, f Fate) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.records[s][number] = f
 }
 
-// Count returns how many records have each fate.
+// Count returns how many records have each outcome.
 func (l *Ledger) Count() map[Fate]int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -83,8 +83,8 @@ func (l *Ledger) Lacks(r *Reading) bool {
 	return false
 }
 
-// Judge returns the rules that were broken for a reader. If the topic was deleted, the reader need
-// not have reached its end.
+// Violations returns the rules that were violated for a reader. If the topic was deleted, the
+// reader need not have reached its end.
 func (l *Ledger) Judge(r *Reading, deleted bool) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

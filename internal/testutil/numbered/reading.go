@@ -22,8 +22,8 @@ type step struct {
 	offset int64
 }
 
-// NewReading returns an empty Reading. Judge puts the name into its messages. committed says that
-// the reader has isolation.level=read_committed.
+// NewReading returns an empty Reading. Violations puts the name into its messages. committed says
+// that the reader has isolation.level=read_committed.
 func NewReading(name string, committed bool) *Reading {
 	return &Reading{name: name, committed: committed, numbers: map[Stream]int{}, missing: map[Stream][]int{}, next: map[int32]int64{},
 		mark: map[int32]int64{}, since: map[int32][]step{}}

@@ -16,8 +16,9 @@ import (
 
 func aclCommand() *cobra.Command {
 	o := &options{}
-	cmd := connected(&cobra.Command{Use: "acl", Short: "Manage the permissions of users",
-		Long: "Manage the permissions of users. A principal is the name of a user, or * for everyone. Names of resources may end in *, which stands for any end."}, o)
+	cmd := connected(&cobra.Command{Use: "acl", Short: "Manage access control lists (ACLs)",
+		Long: "Manage the ACLs that authorize client requests. A principal is a user name, or * for all users. A " +
+			"resource name that ends in * matches by prefix."}, o)
 	cmd.AddCommand(aclList(o), aclChange(o, auth.Allow), aclChange(o, auth.Deny), aclRemove(o), aclMode(o))
 	return cmd
 }
@@ -33,7 +34,7 @@ func (r *resources) flags(cmd *cobra.Command) {
 	f.StringSliceVar(&r.topics, "topic", nil, "topics, for example orders,audit-*")
 	f.StringSliceVar(&r.groups, "group", nil, "consumer groups and share groups")
 	f.StringSliceVar(&r.txns, "transactional-id", nil, "transactional ids of producers")
-	f.BoolVar(&r.cluster, "cluster", false, "the cluster itself")
+	f.BoolVar(&r.cluster, "cluster", false, "the cluster resource")
 }
 
 func (r *resources) list() []auth.Resource {
@@ -70,7 +71,7 @@ func aclList(o *options) *cobra.Command {
 			}
 			return s.print(rows, func() { s.table("PERMISSION PRINCIPAL HOST OPERATION RESOURCE", lines) })
 		})}
-	cmd.Flags().StringVar(&of, "of", "", "list only the ACLs that name this user")
+	cmd.Flags().StringVar(&of, "of", "", "list only the ACLs of this principal")
 	return cmd
 }
 
@@ -78,9 +79,9 @@ func aclChange(o *options, permission auth.Permission) *cobra.Command {
 	var on resources
 	var host string
 	verb := strings.ToLower(permission.String())
-	short := "Allow a user to do something"
+	short := "Add ACLs that allow operations"
 	if permission == auth.Deny {
-		short = "Deny a user operations, overriding other ACLs"
+		short = "Add ACLs that deny operations, overriding any that allow them"
 	}
 	cmd := &cobra.Command{Use: verb + " USER OPERATION,...", Short: short, Args: cobra.ExactArgs(2),
 		Example: fmt.Sprintf("  chronik acl %s alice read,describe --topic 'orders-*' --group billing", verb),
@@ -92,7 +93,7 @@ func aclChange(o *options, permission auth.Permission) *cobra.Command {
 			return s.CreateACLs(ctx, acls)
 		})}
 	on.flags(cmd)
-	cmd.Flags().StringVar(&host, "host", auth.Wildcard, "the IP address that the requests come from")
+	cmd.Flags().StringVar(&host, "host", auth.Wildcard, "the client IP address that the ACL applies to")
 	return cmd
 }
 
@@ -119,7 +120,7 @@ func aclsOf(on *resources, args []string, host string, permission auth.Permissio
 
 func aclRemove(o *options) *cobra.Command {
 	var on resources
-	cmd := &cobra.Command{Use: "remove USER", Short: "Remove the ACLs of a user, all or those on some resources", Args: cobra.ExactArgs(1),
+	cmd := &cobra.Command{Use: "remove USER", Short: "Remove all of a user's ACLs, or those on the given resources", Args: cobra.ExactArgs(1),
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
 			who := string(client.Principal(args[0]))
 			req := kmsg.NewPtrDeleteACLsRequest()
@@ -157,8 +158,9 @@ func aclRemove(o *options) *cobra.Command {
 
 func aclMode(o *options) *cobra.Command {
 	var super []string
-	cmd := &cobra.Command{Use: "mode off|trial|enforce", Short: "Say whether ACLs apply", Args: cobra.ExactArgs(1),
-		Long: "Say whether ACLs apply. With trial, requests that they would refuse are logged and carried out. Only a super user can enforce them.",
+	cmd := &cobra.Command{Use: "mode off|trial|enforce", Short: "Set the authorization mode", Args: cobra.ExactArgs(1),
+		Long: "Set the authorization mode. In trial mode, requests that the ACLs would deny are logged but still " +
+			"allowed. Only a super user can turn on enforcement.",
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
 			req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 			r := kmsg.NewIncrementalAlterConfigsRequestResource()
@@ -181,7 +183,7 @@ func aclMode(o *options) *cobra.Command {
 			}
 			return client.Answer(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
 		})}
-	cmd.Flags().StringSliceVar(&super, "super-users", nil, `replace the super users, which may do everything; quote a name with commas: '"CN=a,O=b"'`)
+	cmd.Flags().StringSliceVar(&super, "super-users", nil, `replace the super users, who bypass all ACLs; quote a name that contains commas: '"CN=a,O=b"'`)
 	cmd.ValidArgs = []string{config.AuthorizerOff, config.AuthorizerTrial, config.AuthorizerEnforce}
 	return cmd
 }

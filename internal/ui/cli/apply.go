@@ -26,9 +26,9 @@ type applying struct {
 func applyCommand() *cobra.Command {
 	o := &options{}
 	var a applying
-	cmd := connected(&cobra.Command{Use: "apply -f FILE", Short: "Make topics, configs, users, ACLs and quotas match a file", Args: cobra.NoArgs,
-		Long: "Show how topics, configs, users, ACLs and quotas differ from a YAML file, and change them with --execute. " +
-			"It never deletes a topic. chronik export writes such a file.",
+	cmd := connected(&cobra.Command{Use: "apply -f FILE", Short: "Apply topics, configs, users, ACLs and quotas from a YAML file", Args: cobra.NoArgs,
+		Long: "Compare the cluster's topics, configs, users, ACLs and quotas with a YAML file, and apply the " +
+			"differences with --execute. Topics are never deleted. Use chronik export to generate the file.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			file, err := a.parse(cmd.InOrStdin())
 			if err != nil {
@@ -43,11 +43,14 @@ func applyCommand() *cobra.Command {
 		}}, o)
 	f := cmd.Flags()
 	f.StringArrayVarP(&a.files, "file", "f", nil, "the file, or - for standard input; may be repeated")
-	f.BoolVar(&a.execute, "execute", false, "make the changes")
-	f.BoolVar(&a.check, "check", false, "fail if there is a difference")
-	f.BoolVar(&a.prune, "prune", false, "also remove the configs, users, ACLs and quotas that the file's sections lack")
-	f.BoolVar(&a.loseData, string(clusterfile.LosesData), false, "allow changes that lose data, such as a shorter retention, and let --prune remove a group's delay and order")
-	f.BoolVar(&a.moveKeys, string(clusterfile.MovesKeys), false, "allow more partitions, after which keys map to other partitions")
+	f.BoolVar(&a.execute, "execute", false, "apply the changes")
+	f.BoolVar(&a.check, "check", false, "exit with an error if the cluster differs from the file")
+	f.BoolVar(&a.prune, "prune", false, "also remove the configs, users, ACLs and quotas that are missing from the file's sections")
+	f.BoolVar(&a.loseData, string(clusterfile.LosesData), false,
+		"allow changes that lose data, such as a shorter retention, and let --prune remove a group's delivery delay "+
+			"and key ordering")
+	f.BoolVar(&a.moveKeys, string(clusterfile.MovesKeys), false,
+		"allow adding partitions, which changes the partition that a key maps to")
 	cmd.MarkFlagsMutuallyExclusive("execute", "check")
 	_ = cmd.MarkFlagRequired("file") // The flag exists.
 	return cmd
@@ -109,7 +112,7 @@ func (a *applying) run(ctx context.Context, s *session, file *clusterfile.File) 
 		return unchanged(err)
 	}
 	if made, err := plan.Execute(ctx, cluster); err != nil {
-		return fmt.Errorf("stopped after %d of %d changes, and the next run goes on from there:\n%w", made, count, err)
+		return fmt.Errorf("stopped after %d of %d changes; the next run resumes from there:\n%w", made, count, err)
 	}
 	fmt.Fprintln(s.errs, "all changes were made")
 	return nil
@@ -177,7 +180,7 @@ func (s *session) planReplicas(ctx context.Context, topic string, replicas int) 
 
 func exportCommand() *cobra.Command {
 	o := &options{}
-	return connected(&cobra.Command{Use: "export", Short: "Print topics, configs, users, ACLs and quotas as a file for chronik apply", Args: cobra.NoArgs,
+	return connected(&cobra.Command{Use: "export", Short: "Export topics, configs, users, ACLs and quotas as YAML for chronik apply", Args: cobra.NoArgs,
 		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
 			cluster := &clusterfile.Cluster{Cluster: s.Cluster}
 			return cluster.Export(ctx, s.out, s.output == "json")

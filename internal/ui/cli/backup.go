@@ -27,13 +27,13 @@ const remoteVariable = "CHRONIK_REMOTE_URL"
 
 func backupCommand() *cobra.Command {
 	o := &options{}
-	cmd := &cobra.Command{Use: "backup", Short: "Make, list, verify and delete backups of a running cluster"}
+	cmd := &cobra.Command{Use: "backup", Short: "Create, list, verify and delete online backups"}
 	cmd.AddCommand(backupCreate(o), backupList(o), backupVerify(o), backupDelete(o))
 	return connected(cmd, o)
 }
 
-// executeAndWait sends the cluster a command. It then calls done until that says so, or has failed for twice
-// --timeout.
+// executeAndWait sends a command to the cluster, and then polls done until it reports completion or has
+// been failing for twice --timeout.
 func (o *options) executeAndWait(cmd *cobra.Command, what adminapi.BucketCommand, done func(context.Context, *session) (bool, error)) error {
 	s, ctx, end, err := o.open(cmd, true, kgo.RequestTimeoutOverhead(min(max(o.timeout, 10*time.Second), 15*time.Minute)))
 	if err != nil {
@@ -55,14 +55,14 @@ func (o *options) executeAndWait(cmd *cobra.Command, what adminapi.BucketCommand
 			return err
 		}
 		if clock.Sleep(ctx, clock.System{}, pause) != nil {
-			return errors.New("stopped waiting; the cluster goes on")
+			return errors.New("stopped waiting; the operation continues in the cluster")
 		}
 	}
 }
 
 func backupCreate(o *options) *cobra.Command {
 	var wait bool
-	cmd := &cobra.Command{Use: "create NAME", Short: "Save all topics, groups, configs, users and ACLs in the cluster's bucket", Args: cobra.ExactArgs(1),
+	cmd := &cobra.Command{Use: "create NAME", Short: "Back up all topics, groups, configs, users and ACLs to object storage", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := objformat.CheckBackupName(args[0]); err != nil {
 				return err
@@ -75,7 +75,7 @@ func backupCreate(o *options) *cobra.Command {
 				return backupEnded(ctx, s, args[0])
 			})
 		}}
-	cmd.Flags().BoolVar(&wait, "wait", false, "return when the backup is complete, and fail if it fails")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait for the backup to complete, and exit with an error if it fails")
 	return cmd
 }
 
@@ -116,7 +116,7 @@ func printBackups(s *session, all []objformat.Backup) error {
 // inBucket does a command's work with a bucket, and with a session that has no cluster.
 func (o *options) inBucket(cmd *cobra.Command, address string, work func(context.Context, *session, objstore.Store) error) error {
 	if address == "" {
-		return errors.New("--remote-url is missing: give the URL that the nodes have, or set " + remoteVariable)
+		return errors.New("--remote-url is missing: pass the nodes' object storage URL, or set " + remoteVariable)
 	}
 	store, err := objstore.Open(address)
 	if err != nil {
@@ -161,7 +161,7 @@ func backupList(o *options) *cobra.Command {
 				return printBackups(s, all)
 			})
 		}}
-	cmd.Flags().StringVar(&address, "remote-url", "", "ask this bucket, and no cluster")
+	cmd.Flags().StringVar(&address, "remote-url", "", "read the list directly from this object storage URL, without a cluster")
 	return cmd
 }
 
@@ -175,7 +175,7 @@ type verified struct {
 
 func backupVerify(o *options) *cobra.Command {
 	var address string
-	cmd := &cobra.Command{Use: "verify NAME", Short: "Download and check every byte of a backup; this needs the bucket, and no cluster", Args: cobra.ExactArgs(1),
+	cmd := &cobra.Command{Use: "verify NAME", Short: "Download a backup from object storage and verify every byte; needs no cluster", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := objformat.CheckBackupName(args[0]); err != nil {
 				return err
@@ -187,16 +187,18 @@ func backupVerify(o *options) *cobra.Command {
 				}
 				v := verify(ctx, store, &m)
 				err = s.print(v, func() {
-					fmt.Fprintf(s.out, "%d topics, %d partitions, %s\n%s\n", v.Topics, v.Partitions, client.Size(v.Bytes), cmp.Or(strings.Join(v.Faults, "\n"), "no damage found"))
+					fmt.Fprintf(s.out, "%d topics, %d partitions, %s\n%s\n", v.Topics, v.Partitions, client.Size(v.Bytes),
+						cmp.Or(strings.Join(v.Faults, "\n"), "no damage found"))
 				})
 				if len(v.Faults) > 0 {
-					return fmt.Errorf("backup %s can't be restored whole, nor can others with these objects: move damaged ones out of the bucket and make a backup, "+
-						"for which the nodes upload again what they still have; then verify once more", args[0])
+					return fmt.Errorf("backup %s can't be fully restored, nor can other backups that share these "+
+						"objects: move the corrupt objects out of the bucket, create a new backup so that the nodes upload what they "+
+						"still have, and verify again", args[0])
 				}
 				return err
 			})
 		}}
-	cmd.Flags().StringVar(&address, "remote-url", "", "the bucket; "+remoteVariable+" sets the default")
+	cmd.Flags().StringVar(&address, "remote-url", "", "the object storage URL; "+remoteVariable+" sets the default")
 	return cmd
 }
 
@@ -223,8 +225,8 @@ func verify(ctx context.Context, store objstore.Store, m *objformat.Manifest) ve
 
 func backupDelete(o *options) *cobra.Command {
 	var do consent
-	cmd := &cobra.Command{Use: "delete NAME", Short: "Delete a backup, and the objects that only it needs", Args: cobra.ExactArgs(1),
-		Long: "Delete a backup, and the objects that only it needs. One that is being made ends. " + consentHelp,
+	cmd := &cobra.Command{Use: "delete NAME", Short: "Delete a backup and the objects that nothing else references", Args: cobra.ExactArgs(1),
+		Long: "Delete a backup and the objects that nothing else references. A backup in progress is cancelled. " + consentHelp,
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
 			if !s.mayAct(&do) {
 				fmt.Fprintf(s.errs, "backup %s would be deleted\n", args[0])
@@ -245,9 +247,9 @@ func topicRestore(o *options) *cobra.Command {
 	var configs []string
 	var do consent
 	var wait bool
-	cmd := &cobra.Command{Use: "restore TOPIC", Short: "Bring a topic back from a backup, or a tiered one that was deleted in the last seven days", Args: cobra.ExactArgs(1),
-		Long: "Bring a topic back from a backup, or a tiered one that was deleted in the last seven days. " +
-			"The command first warns if retention will delete restored records. At a terminal it then stops, unless you give --execute.",
+	cmd := &cobra.Command{Use: "restore TOPIC", Short: "Restore a topic from a backup, or undelete a tiered topic within seven days", Args: cobra.ExactArgs(1),
+		Long: "Restore a topic from a backup, or undelete a tiered topic within seven days. The command first warns if " +
+			"retention will delete restored records. At a terminal it then stops, unless you pass --execute.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			set, err := pairs(configs)
 			if err == nil {
@@ -273,16 +275,16 @@ func topicRestore(o *options) *cobra.Command {
 				return topicRestored(ctx, s, name)
 			})
 		}}
-	cmd.Flags().StringVar(&what.From, "from", "", "the name of the backup, or "+objformat.Newest+" for the newest state in the bucket")
-	cmd.Flags().StringArrayVarP(&configs, "config", "c", nil, "a config as name=value in place of the saved one; may be repeated")
-	cmd.Flags().StringVar(&what.As, "as", "", "another name for the restored topic")
-	cmd.Flags().BoolVar(&wait, "wait", false, "return when all partitions have their records")
+	cmd.Flags().StringVar(&what.From, "from", "", "the name of the backup, or "+objformat.Newest+" for the latest state in object storage")
+	cmd.Flags().StringArrayVarP(&configs, "config", "c", nil, "override a backed-up topic config, as name=value; may be repeated")
+	cmd.Flags().StringVar(&what.As, "as", "", "restore the topic under this name")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all partitions are restored")
 	do.flag(cmd.Flags())
 	return cmd
 }
 
-// mayRestore warns if retention will delete restored records, and returns an error if the restore
-// must not begin. A failed preview does not stop it, because even a damaged backup is worth restoring.
+// mayRestore warns if retention will delete restored records, and returns an error if the restore must not
+// begin. A failed preview does not stop it, because even a corrupt backup is worth restoring.
 func (s *session) mayRestore(ctx context.Context, what adminapi.BucketCommand, do *consent) error {
 	const advice = "a restore with -c retention.ms=-1 -c retention.bytes=-1 keeps them"
 	expiring, err := s.PreviewRestore(ctx, what)
@@ -311,7 +313,7 @@ func topicRestored(ctx context.Context, s *session, name string) (bool, error) {
 		unready = nil
 		if st.Partitions == 0 || st.Serving < st.Partitions || st.Restoring > 0 {
 			unready = fmt.Errorf("you may not describe %s, and not all its partitions report that they are restored; "+
-				"the cluster goes on, and chronik cluster status shows what is left", name)
+				"the restore continues, and chronik cluster status shows what is left", name)
 		}
 	}
 	switch {
@@ -337,7 +339,7 @@ func lossesOf(topic string, st adminapi.BucketUsage) string {
 	text := strings.Join(st.Losses, "\n")
 	gaps := slices.Sorted(slices.Values(st.Gaps[topic]))
 	if more := len(gaps) - len(st.Losses); more > 0 {
-		text += fmt.Sprintf("\nand %d more, which the nodes' logs name; records are lost in the partitions %v", more, gaps)
+		text += fmt.Sprintf("\nand %d more, listed in the nodes' logs; records are lost in the partitions %v", more, gaps)
 	}
 	return text
 }

@@ -21,12 +21,12 @@ const (
 	authorityValid = 3650 * day
 	issuedValid    = 365 * day
 	caKey          = "ca.key"
-	caHelp         = "the directory of the authority, which chronik cert ca has made; keep " + caKey + " in it away from the servers"
+	caHelp         = "the CA directory, created by chronik cert ca; keep its " + caKey + " off the servers"
 )
 
 // certCommand makes the certificates of a cluster.
 func certCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "cert", Short: "Make the certificates that nodes and clients know each other by"}
+	cmd := &cobra.Command{Use: "cert", Short: "Create a CA and TLS certificates for nodes and clients"}
 	cmd.AddCommand(certAuthorityCommand(), certNodeCommand(), certClientCommand(), certRevokeCommand())
 	return cmd
 }
@@ -37,15 +37,18 @@ func certAuthorityCommand() *cobra.Command {
 	var replace, forget bool
 	cmd := &cobra.Command{
 		Use:   "ca",
-		Short: "Make the authority that issues the certificates of a cluster, or replace it",
-		Long: "Makes the authority that issues the certificates of a cluster: " + certs.CAFile + ", which every node and client trusts, and " + caKey + ", which is secret.\n\n" +
-			"To replace it without an outage: --replace makes a new authority, and " + certs.CAFile + " has both then. Copy that file to all nodes and clients. " +
-			"Issue new certificates. When all nodes and clients use them, --forget removes the old authority from " + certs.CAFile + "; copy it again.",
+		Short: "Create or rotate the cluster's certificate authority (CA)",
+		Long: "Create the cluster's certificate authority (CA). It consists of " + certs.CAFile +
+			", which every node and client trusts, and " + caKey + ", which is secret.\n\n" +
+			"To rotate the CA without downtime, run --replace. This creates a new CA, and " + certs.CAFile + " then contains both. Copy " +
+			"that file to all nodes and clients, and issue new certificates. Once all nodes and clients use them, run " +
+			"--forget to remove the old CA from " + certs.CAFile + ", and distribute the file again.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case replace && forget:
-				return errors.New("--replace and --forget are two steps, with new certificates for all nodes and clients between them")
+				return errors.New("--replace and --forget are separate steps: issue new certificates to all nodes and " +
+					"clients between them")
 			case replace:
 				return replaceAuthority(dir, name, valid)
 			case forget:
@@ -55,7 +58,7 @@ func certAuthorityCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := exists(certs.Save(dir, "ca", p), "chronik cert ca --replace replaces an authority"); err != nil {
+			if err := exists(certs.Save(dir, "ca", p), "use chronik cert ca --replace to rotate a CA"); err != nil {
 				return err
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "%s is for all nodes and clients; keep %s secret\n", filepath.Join(dir, certs.CAFile), filepath.Join(dir, caKey))
@@ -63,11 +66,11 @@ func certAuthorityCommand() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&dir, "ca-dir", "./ca", "the directory for the authority")
-	f.StringVar(&name, "name", "Chronik", "the authority's name")
-	config.DurationVar(f, &valid, "valid", authorityValid, "how long the authority's certificate is valid")
-	f.BoolVar(&replace, "replace", false, "make a new authority, and trust both")
-	f.BoolVar(&forget, "forget", false, "trust the new authority only")
+	f.StringVar(&dir, "ca-dir", "./ca", "the directory for the CA's files")
+	f.StringVar(&name, "name", "Chronik", "the name of the CA")
+	config.DurationVar(f, &valid, "valid", authorityValid, "the validity period of the CA certificate")
+	f.BoolVar(&replace, "replace", false, "start a rotation: create a new CA and trust both")
+	f.BoolVar(&forget, "forget", false, "finish a rotation: trust only the new CA")
 	return cmd
 }
 
@@ -76,9 +79,10 @@ func certNodeCommand() *cobra.Command {
 	var valid time.Duration
 	cmd := &cobra.Command{
 		Use:   "node ID HOST...",
-		Short: "Issue the certificate of a node, for its --certs-dir",
-		Long: "Issues the certificate of a node. ID is its --node-id (1 if it has none), and each HOST a name or IP address at which clients reach it.\n\n" +
-			"If the directory has a certificate already, that is renewed. A node notices this within a minute.",
+		Short: "Issue or renew a node's TLS certificate, for its --certs-dir",
+		Long: "Issue a node's TLS certificate. ID is its --node-id (1 if unset). Each HOST is a host name or IP " +
+			"address that clients connect to.\n\n" +
+			"An existing certificate in the directory is renewed. A running node reloads it within a minute.",
 		Example: "  chronik cert node 1 localhost 127.0.0.1 --out ./certs",
 		Args:    cobra.MinimumNArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -95,7 +99,7 @@ func certNodeCommand() *cobra.Command {
 				out = fmt.Sprintf("./node-%d", id)
 			}
 			if strings.ContainsAny(cluster, "/?#% ") {
-				return fmt.Errorf("--cluster %q: a name has none of the characters /?#%% and no spaces", cluster)
+				return fmt.Errorf("--cluster %q: the name must not contain spaces or any of /?#%%", cluster)
 			}
 			return issue(cmd, ca, out, "node", func(a *certs.Authority) (certs.PEM, error) {
 				a.Cluster = cluster
@@ -106,8 +110,8 @@ func certNodeCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&ca, "ca-dir", "./ca", caHelp)
 	f.StringVar(&out, "out", "", "the directory for the node's files; if unset, ./node-ID")
-	f.StringVar(&cluster, "cluster", "", "the name of the node's cluster, if the authority has several: its nodes refuse those of others")
-	config.DurationVar(f, &valid, "valid", issuedValid, "how long the certificate is valid")
+	f.StringVar(&cluster, "cluster", "", "the cluster name, if several clusters share the CA; nodes reject peers from other clusters")
+	config.DurationVar(f, &valid, "valid", issuedValid, "the validity period of the certificate")
 	return cmd
 }
 
@@ -116,9 +120,10 @@ func certClientCommand() *cobra.Command {
 	var valid time.Duration
 	cmd := &cobra.Command{
 		Use:   "client NAME",
-		Short: "Issue the certificate of a client",
-		Long:  "Issues the certificate of a client, whose name to the cluster is User:CN=NAME. If the directory has a certificate already, that is renewed.",
-		Args:  cobra.ExactArgs(1),
+		Short: "Issue or renew a client certificate for mTLS",
+		Long: "Issue a client certificate for mTLS. The client authenticates as the principal User:CN=NAME. An " +
+			"existing certificate in the directory is renewed.",
+		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if strings.TrimSpace(args[0]) == "" || strings.ContainsAny(args[0], "/\\") {
 				return fmt.Errorf("%q is not a name", args[0])
@@ -132,7 +137,7 @@ func certClientCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&ca, "ca-dir", "./ca", caHelp)
 	f.StringVar(&out, "out", "", "the directory for the client's files; if unset, ./NAME")
-	config.DurationVar(f, &valid, "valid", issuedValid, "how long the certificate is valid")
+	config.DurationVar(f, &valid, "valid", issuedValid, "the validity period of the certificate")
 	return cmd
 }
 
@@ -140,9 +145,10 @@ func certRevokeCommand() *cobra.Command {
 	var ca string
 	cmd := &cobra.Command{
 		Use:   "revoke NAME",
-		Short: "Take back all certificates that a client or a node has so far",
-		Long: "Takes back the certificates that a client or a node has so far: NAME is the client's, or node-ID. The command adds a line to the file " + certs.RevokedFile + " of the authority. " +
-			"Copy that file into the --certs-dir of every node, which reads it within a minute. Certificates that are issued later are valid.",
+		Short: "Revoke all certificates issued so far to a client or node",
+		Long: "Revoke all certificates issued so far to a client or node. NAME is the client's name, or node-ID. The " +
+			"command adds a line to the file " + certs.RevokedFile + " in the CA directory. Copy that file into the " +
+			"--certs-dir of every node, which reloads it within a minute. Certificates that are issued later are valid.",
 		Example: "  chronik cert revoke alice\n  chronik cert revoke node-3",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -163,8 +169,7 @@ func certRevokeCommand() *cobra.Command {
 	return cmd
 }
 
-// issue writes the files of a node or a client: its certificate and key, and the authority's
-// certificate.
+// issue writes the files of a node or a client: its certificate and key, and the CA certificate.
 func issue(cmd *cobra.Command, ca, out, base string, make func(*certs.Authority) (certs.PEM, error)) error {
 	p, err := readAuthority(ca)
 	if err != nil {
@@ -185,7 +190,8 @@ func issue(cmd *cobra.Command, ca, out, base string, make func(*certs.Authority)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "%s has %s.crt, %s.key and %s\nThey are valid until %s. To renew them, run the same command again before that day, and copy the files\n",
+	fmt.Fprintf(cmd.OutOrStdout(), "%s has %s.crt, %s.key and %s\nThey are valid until %s. To renew them, run the "+
+		"same command again before that day, and copy the files\n",
 		out, base, base, certs.CAFile, until.UTC().Format(time.DateOnly))
 	return nil
 }
@@ -195,7 +201,7 @@ func readAuthority(dir string) (p certs.PEM, err error) {
 		p.Key, err = os.ReadFile(filepath.Join(dir, caKey))
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return p, fmt.Errorf("--ca-dir: %w (chronik cert ca makes an authority)", err)
+		return p, fmt.Errorf("--ca-dir: %w (chronik cert ca creates a CA)", err)
 	}
 	return p, err
 }
@@ -206,7 +212,7 @@ func replaceAuthority(dir, name string, valid time.Duration) error {
 		return err
 	}
 	if certs.Count(old.Certificate) > 1 {
-		return fmt.Errorf("%s has two authorities already: complete that change first, with --forget", filepath.Join(dir, certs.CAFile))
+		return fmt.Errorf("%s already has two CAs: finish that rotation first, with --forget", filepath.Join(dir, certs.CAFile))
 	}
 	p, err := certs.NewAuthority(name, valid)
 	if err != nil {

@@ -39,7 +39,7 @@ func TestCertificateCommands(t *testing.T) {
 			t.Errorf("%d authorities, want %d, %v", n, authorities, err)
 		}
 	}
-	run("chronik cert ca makes an authority", "node", "1", "h1.example")
+	run("chronik cert ca creates a CA", "node", "1", "h1.example")
 	run("", "ca")
 	run("--replace", "ca")
 	run("is not a node id", "node", "h1.example", "h1.example")
@@ -56,7 +56,7 @@ func TestCertificateCommands(t *testing.T) {
 		}
 	}
 	run("", "ca", "--replace")
-	run("has two authorities", "ca", "--replace")
+	run("has two CAs", "ca", "--replace")
 	run("", "node", "1", "h1.example")
 	open(2)
 	run("", "ca", "--forget")

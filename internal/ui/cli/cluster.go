@@ -15,8 +15,9 @@ import (
 
 func clusterCommand() *cobra.Command {
 	o := &options{}
-	cmd := connected(&cobra.Command{Use: "cluster", Short: "Show a cluster's state, empty and remove nodes, or run a cluster on this machine"}, o)
-	cmd.AddCommand(clusterStatus(o), clusterAudit(o), clusterRestartReady(o), clusterDrain(o), clusterRemove(o), withUnclean(o, clusterElect(o)), clusterBalance(o), clusterExplain(o))
+	cmd := connected(&cobra.Command{Use: "cluster", Short: "Check cluster health, drain and remove nodes, or run a local cluster"}, o)
+	cmd.AddCommand(clusterStatus(o), clusterAudit(o), clusterRestartReady(o), clusterDrain(o), clusterRemove(o),
+		withUnclean(o, clusterElect(o)), clusterBalance(o), clusterExplain(o))
 	cmd.AddCommand(clusterAbandonDisk(o))
 	return cmd
 }
@@ -36,9 +37,10 @@ func refuseOneAddress(ctx context.Context, c *client.Cluster) error {
 
 func clusterRemove(o *options) *cobra.Command {
 	var do consent
-	cmd := &cobra.Command{Use: "remove NODE", Short: "Remove a stopped node from the cluster for good", Args: cobra.ExactArgs(1),
-		Long: "Remove a stopped node from the cluster for good. It must not hold partitions: move them to other nodes first (chronik reassign). " +
-			"The cluster will refuse the node's data directory from then on. Its node id can be used again, with an empty directory. " + consentHelp,
+	cmd := &cobra.Command{Use: "remove NODE", Short: "Permanently remove (decommission) a stopped node", Args: cobra.ExactArgs(1),
+		Long: "Permanently remove a stopped node from the cluster. It must not host any replicas, so reassign them " +
+			"first (chronik reassign). The cluster rejects the node's data directory afterwards. The node id can be " +
+			"reused with an empty directory. " + consentHelp,
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
 			id, err := parseNode(args[0])
 			if err != nil {
@@ -80,8 +82,9 @@ func (s *session) showRemove(ctx context.Context, id int32) error {
 }
 
 func clusterElect(o *options) *cobra.Command {
-	return &cobra.Command{Use: "elect [TOPIC...]", Short: "Give leaderships back to the preferred leaders",
-		Long: "Give the leadership of each partition to its preferred leader, the first of its replicas. Without topics, this applies to all partitions.",
+	return &cobra.Command{Use: "elect [TOPIC...]", Short: "Run a preferred or unclean leader election",
+		Long: "Transfer each partition's leadership to its preferred leader, which is its first replica. If no topics " +
+			"are given, the election covers all partitions.",
 		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
 			var set kadm.TopicsSet
 			if len(names) > 0 {

@@ -10,10 +10,11 @@ import (
 
 func clusterAbandonDisk(o *options) *cobra.Command {
 	var execute bool
-	cmd := &cobra.Command{Use: "abandon-disk NODE", Short: "Give up the lost disk of a node that waits with an empty one", Args: cobra.ExactArgs(1),
-		Long: "Give up the lost disk of a node that waits with an empty one, because some partitions have no majority without the old disk. " +
-			"The node then joins, and gets the replicas of all other partitions back. Records that only the old disk had are lost, " +
-			"and the cluster refuses that disk for good. Without --execute the command only shows why the node waits.",
+	cmd := &cobra.Command{Use: "abandon-disk NODE", Short: "Abandon a node's lost disk so that it can rejoin with an empty one", Args: cobra.ExactArgs(1),
+		Long: "Abandon a node's lost disk. A node with an empty disk waits to rejoin while some partitions have no " +
+			"majority without its old disk. After this command the node joins, and its replicas of all other partitions " +
+			"are rebuilt. Records that existed only on the old disk are lost, and the cluster rejects that disk " +
+			"permanently. Without --execute the command only shows why the node is waiting.",
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
 			id, err := parseNode(args[0])
 			if err != nil {
@@ -25,7 +26,7 @@ func clusterAbandonDisk(o *options) *cobra.Command {
 			}
 			claim, waits := view.Claim(id)
 			if !waits {
-				return fmt.Errorf("node %d does not wait with an empty disk: see chronik cluster status", id)
+				return fmt.Errorf("node %d is not waiting with an empty disk: see chronik cluster status", id)
 			}
 			if !execute {
 				return errors.Join(s.print(claim, func() {
@@ -38,6 +39,6 @@ func clusterAbandonDisk(o *options) *cobra.Command {
 			fmt.Fprintf(s.errs, "the old disk of node %d was given up: see chronik cluster status for the partitions that stay without a leader\n", id)
 			return nil
 		})}
-	cmd.Flags().BoolVar(&execute, "execute", false, "give the disk up")
+	cmd.Flags().BoolVar(&execute, "execute", false, "abandon the disk")
 	return cmd
 }

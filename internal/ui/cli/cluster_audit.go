@@ -16,12 +16,13 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
-var errOpen = errors.New("the cluster is open to strangers, or soon closed to its clients")
+var errOpen = errors.New("the audit found security problems or expiring certificates")
 
 func clusterAudit(o *options) *cobra.Command {
-	return &cobra.Command{Use: "audit", Short: "Show the ways into the cluster without permission, and how to close them", Args: cobra.NoArgs,
-		Long: "Show open ports, listeners without encryption, permissions that are not enforced, well-known passwords, certificates that end soon, and super users, with the remedy for each. " +
-			"Run it as a super user. The exit code is 0 if nothing is wrong.",
+	return &cobra.Command{Use: "audit", Short: "Audit the cluster's security settings", Args: cobra.NoArgs,
+		Long: "Report unauthenticated ports, unencrypted listeners, unenforced ACLs, well-known passwords, expiring " +
+			"certificates and super users, each with a suggested action. Run it as a super user. The exit code is 0 if " +
+			"no problem is found.",
 		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
 			r, err := s.Audit(ctx)
 			if err == nil {
@@ -71,7 +72,8 @@ func (s *session) auditPasswords(ctx context.Context, a *client.Audit) error {
 
 // opens says whether a password is that of a user.
 func (s *session) opens(ctx context.Context, user, password string) bool {
-	cl, err := kgo.NewClient(kgo.Dialer(s.dialer.dial), kgo.SeedBrokers(config.SplitList(s.brokers)...), kgo.ClientID(adminapi.CommandLineClient), kgo.RequestRetries(0),
+	cl, err := kgo.NewClient(kgo.Dialer(s.dialer.dial), kgo.SeedBrokers(config.SplitList(s.brokers)...),
+		kgo.ClientID(adminapi.CommandLineClient), kgo.RequestRetries(0),
 		kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism(), scram.Auth{User: user, Pass: password}.AsSha256Mechanism()))
 	if err != nil {
 		return false

@@ -41,9 +41,10 @@ func pause(ctx context.Context) error {
 
 func clusterDrain(o *options) *cobra.Command {
 	var cancel, wait bool
-	cmd := &cobra.Command{Use: "drain NODE", Short: "Hand over and empty a node, so that it can be removed", Args: cobra.ExactArgs(1),
-		Long: "Hand over everything that a node leads, and move everything that it holds to other nodes. It gets nothing new until --cancel. " +
-			"The command is refused if the other nodes can't take everything. When the node is empty, stop it, and run: chronik cluster remove NODE --execute",
+	cmd := &cobra.Command{Use: "drain NODE", Short: "Move all leaders and replicas off a node, so that it can be removed", Args: cobra.ExactArgs(1),
+		Long: "Transfer a node's leaderships and reassign its replicas to other nodes. No new replicas or leaders are " +
+			"assigned to it until --cancel. The command fails if the other nodes can't take all replicas. When the node " +
+			"is drained, stop it and run: chronik cluster remove NODE --execute",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := parseNode(args[0])
 			if err != nil {
@@ -71,8 +72,8 @@ func clusterDrain(o *options) *cobra.Command {
 			}
 			return s.awaitEmpty(ctx, id, connectionFlags(cmd))
 		}}
-	cmd.Flags().BoolVar(&cancel, "cancel", false, "let the node take part again")
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the node is empty, and show the progress")
+	cmd.Flags().BoolVar(&cancel, "cancel", false, "cancel the drain and return the node to service")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the node is drained, showing progress")
 	cmd.MarkFlagsMutuallyExclusive("cancel", "wait")
 	return cmd
 }
@@ -83,7 +84,7 @@ const stillLooks = 3
 // awaitEmpty shows the progress of a drain. flags are for the commands that it advises.
 func (s *session) awaitEmpty(ctx context.Context, id int32, flags []string) error {
 	if err := refuseOneAddress(ctx, s.Cluster); err != nil {
-		return fmt.Errorf("node %d is being emptied, and may still hold replicas: %w", id, err)
+		return fmt.Errorf("node %d is draining, and may still hold replicas: %w", id, err)
 	}
 	said, reason, still, wasStuck := "", "", 0, false
 	for {
@@ -114,7 +115,8 @@ func (s *session) awaitEmpty(ctx context.Context, id int32, flags []string) erro
 			if err := s.awaitVote(ctx, id); !errors.Is(err, errHolds) {
 				return err
 			}
-			say = fmt.Sprintf("node %d keeps replicas until moves that were cancelled or got another target have ended: see chronik cluster status", id)
+			say = fmt.Sprintf("node %d keeps replicas until cancelled or retargeted reassignments have finished: see "+
+				"chronik cluster status", id)
 		}
 		if say != said {
 			said, still, wasStuck = say, 0, false
@@ -122,7 +124,7 @@ func (s *session) awaitEmpty(ctx context.Context, id int32, flags []string) erro
 		} else if still++; still%stillLooks == 0 && !denied {
 			why, stuck := holdUp(ctx, s, id, flags)
 			if stuck && wasStuck { // once may be a restart
-				return fmt.Errorf("node %d can't be emptied: %s", id, why)
+				return fmt.Errorf("node %d can't be drained: %s", id, why)
 			}
 			if why != reason && !stuck {
 				fmt.Fprintln(s.errs, "waiting: "+why)
@@ -130,7 +132,7 @@ func (s *session) awaitEmpty(ctx context.Context, id int32, flags []string) erro
 			reason, wasStuck = why, stuck
 		}
 		if err := pause(ctx); err != nil {
-			return fmt.Errorf("replicas are left on node %d, and go on moving without this command: %w", id, err)
+			return fmt.Errorf("replicas are left on node %d, and their reassignment continues without this command: %w", id, err)
 		}
 	}
 }
@@ -139,22 +141,22 @@ func (s *session) awaitEmpty(ctx context.Context, id int32, flags []string) erro
 const voteLooks = 30
 
 // errHolds says that a node has replicas, although no partition lists it.
-var errHolds = errors.New("its disk has some")
+var errHolds = errors.New("its disk still holds replicas")
 
-// awaitVote confirms that a node is empty, and waits until the metadata can do without its vote.
-// It needs two good looks in a row, because the list of voters does not show a change under way.
+// awaitVote confirms that a node is drained, and waits until the metadata quorum no longer needs it. Two
+// consecutive checks must pass, because the voter list does not show a membership change in progress.
 func (s *session) awaitVote(ctx context.Context, id int32) error {
 	for look, good := 1, false; ; look++ {
 		o, err := s.Overview(ctx)
 		if err == nil && o.Partial {
 			err = client.ErrPartial
 		} else if err == nil && o.Silent(id) {
-			err = errors.New("it does not describe its disk: run the command again")
+			err = errors.New("it does not report its log directories: run the command again")
 		} else if err == nil && o.Holds(id) {
 			err = errHolds
 		}
 		if err != nil {
-			return fmt.Errorf("node %d is being emptied, and may still hold replicas: %w", id, err)
+			return fmt.Errorf("node %d is draining, and may still hold replicas: %w", id, err)
 		}
 		needed := o.NeedsVote(id)
 		switch {
@@ -162,14 +164,14 @@ func (s *session) awaitVote(ctx context.Context, id int32) error {
 			fmt.Fprintf(s.errs, "node %d is empty: stop it, and run: chronik cluster remove %d --execute\n", id, id)
 			return nil
 		case needed && look >= voteLooks:
-			return fmt.Errorf("node %d is empty, but the cluster's metadata has no majority without its vote: "+
-				"start the other nodes or add one, and run the command again", id)
+			return fmt.Errorf("node %d is empty, but the metadata quorum has no majority without it: start the other "+
+				"nodes or add one, and run the command again", id)
 		case needed && look == 1:
-			fmt.Fprintf(s.errs, "waiting for another node to take the vote of node %d\n", id)
+			fmt.Fprintf(s.errs, "waiting for another node to replace node %d in the metadata quorum\n", id)
 		}
 		good = !needed
 		if err := pause(ctx); err != nil {
-			return fmt.Errorf("node %d is empty, and its vote on the metadata may still be needed: %w", id, err)
+			return fmt.Errorf("node %d is empty, but the metadata quorum may still need it: %w", id, err)
 		}
 	}
 }
@@ -180,7 +182,7 @@ func holdUp(ctx context.Context, s *session, id int32, flags []string) (why stri
 	defer cancel()
 	o, err := s.Overview(ctx)
 	if err != nil {
-		return "the cluster does not describe itself: " + err.Error(), false
+		return "could not describe the cluster: " + err.Error(), false
 	}
 	found, stuck := o.Obstacles(id)
 	var lines []string
@@ -194,16 +196,19 @@ func holdUp(ctx context.Context, s *session, id int32, flags []string) (why stri
 		for _, m := range moves {
 			all.Copied, all.Bytes = all.Copied+m.Copied, all.Bytes+m.Bytes
 		}
-		lines = append(lines, fmt.Sprintf("%d moves are under way, and have copied %s", len(moves), all.Progress()))
+		lines = append(lines, fmt.Sprintf("%d reassignments in progress, %s copied", len(moves), all.Progress()))
 	}
-	return cmp.Or(strings.Join(lines, "\n"), "the next moves have not begun yet"), stuck
+	return cmp.Or(strings.Join(lines, "\n"), "the next reassignments have not started yet"), stuck
 }
 
 func clusterRestartReady(o *options) *cobra.Command {
 	var wait bool
-	cmd := &cobra.Command{Use: "restart-ready [NODE]", Short: "Say whether a node can be stopped now without harm", Args: cobra.MaximumNArgs(1),
-		Long: "Say whether a node can be stopped now: the exit code is 0 if all replicas are in sync, so that the others can do without it. Give the node's number if " +
-			"you ask for a certain one, otherwise it applies to each. Problems that waiting does not solve, such as topics with a single replica, are only mentioned.",
+	cmd := &cobra.Command{Use: "restart-ready [NODE]",
+		Short: "Check whether a node can be stopped safely, as in a rolling restart", Args: cobra.MaximumNArgs(1),
+		Long: "Check whether a node can be stopped safely. The exit code is 0 if all replicas are in sync, so that the " +
+			"other nodes stay available without it. Pass a node id to check one node; by default every node is checked. " +
+			"Problems that waiting does not solve, such as topics with a single replica, are reported but do not fail " +
+			"the check.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			node := int32(-1)
 			if len(args) > 0 {
@@ -220,12 +225,11 @@ func clusterRestartReady(o *options) *cobra.Command {
 			defer done()
 			return s.restartReady(ctx, node, wait)
 		}}
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until it can")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until it is safe to stop the node")
 	return cmd
 }
 
-// restartReady looks twice, because a node that has just come back may seem to have everything for
-// a moment.
+// restartReady checks twice, because a node that has just restarted may briefly appear to be in sync.
 func (s *session) restartReady(ctx context.Context, node int32, wait bool) error {
 	said := ""
 	for good := 0; good < 2; {
@@ -263,8 +267,9 @@ func (s *session) restartReady(ctx context.Context, node int32, wait bool) error
 
 func clusterBalance(o *options) *cobra.Command {
 	var stop, resume bool
-	cmd := &cobra.Command{Use: "balance", Short: "Show which partitions would move by themselves next, and why", Args: cobra.NoArgs,
-		Long: "Show which partitions would move by themselves next, and why. --pause stops that for the whole cluster; moves that are under way end, and draining goes on.",
+	cmd := &cobra.Command{Use: "balance", Short: "Show, pause or resume automatic partition balancing", Args: cobra.NoArgs,
+		Long: "Show the reassignments that the balancer plans next, and why. --pause stops balancing for the whole " +
+			"cluster; reassignments in progress still finish, and drains continue.",
 		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
 			if stop || resume {
 				value := fmt.Sprint(!stop)
@@ -280,8 +285,8 @@ func clusterBalance(o *options) *cobra.Command {
 			}
 			return s.printPlan(view)
 		})}
-	cmd.Flags().BoolVar(&stop, "pause", false, "have partitions stay where they are")
-	cmd.Flags().BoolVar(&resume, "resume", false, "have them move by themselves again")
+	cmd.Flags().BoolVar(&stop, "pause", false, "pause automatic balancing")
+	cmd.Flags().BoolVar(&resume, "resume", false, "resume automatic balancing")
 	cmd.MarkFlagsMutuallyExclusive("pause", "resume")
 	return cmd
 }
@@ -305,7 +310,7 @@ func (s *session) printPlan(view *client.Overview) error {
 }
 
 func clusterExplain(o *options) *cobra.Command {
-	return &cobra.Command{Use: "explain TOPIC PARTITION", Short: "Say why a partition is where it is", Args: cobra.ExactArgs(2),
+	return &cobra.Command{Use: "explain TOPIC PARTITION", Short: "Explain a partition's replica placement", Args: cobra.ExactArgs(2),
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
 			index, err := strconv.ParseInt(args[1], 10, 32)
 			if err != nil {

@@ -14,8 +14,8 @@ var errUnhealthy = errors.New("the cluster has faults")
 
 func clusterStatus(o *options) *cobra.Command {
 	var cmd *cobra.Command
-	cmd = &cobra.Command{Use: "status", Short: "Show the nodes, the problems, and their remedies", Args: cobra.NoArgs,
-		Long: "Show the nodes, the problems, and their remedies. The exit code is 0 if there is no problem.",
+	cmd = &cobra.Command{Use: "status", Short: "Show cluster health: nodes, problems and suggested actions", Args: cobra.NoArgs,
+		Long: "Show cluster health: nodes, problems and suggested actions. The exit code is 0 if there is no problem.",
 		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
 			view, err := s.Diagnose(ctx)
 			if err != nil {
@@ -36,8 +36,8 @@ func clusterStatus(o *options) *cobra.Command {
 	return cmd
 }
 
-// connectionFlags returns the flags with which a command was told its cluster and login, so that an
-// advised command reaches the same cluster.
+// connectionFlags returns the command's connection and authentication flags, so that a suggested command
+// reaches the same cluster.
 func connectionFlags(cmd *cobra.Command) (flags []string) {
 	for _, name := range []string{"profile", "brokers", "certs-dir", "user", "password-file"} {
 		if f := cmd.Flag(name); f != nil && f.Changed {
@@ -54,7 +54,8 @@ func (s *session) printStatus(r *client.Report) {
 		if n.Votes {
 			votes = "yes"
 		}
-		lines = append(lines, []string{fmt.Sprint(n.ID), n.State(), client.OrDash(n.Version), client.OrDash(n.Rack), votes, fmt.Sprint(n.Leads), fmt.Sprint(n.Replicas), n.Disk(), n.Address})
+		lines = append(lines, []string{fmt.Sprint(n.ID), n.State(), client.OrDash(n.Version), client.OrDash(n.Rack), votes,
+			fmt.Sprint(n.Leads), fmt.Sprint(n.Replicas), n.Disk(), n.Address})
 	}
 	s.table("NODE STATE VERSION RACK VOTES LEADS REPLICAS DISK ADDRESS", lines)
 	fmt.Fprintf(s.out, "\n%d partitions: %d without a leader, %d lack a replica, %d moving\n", r.Partitions, r.Leaderless, r.UnderReplicated, r.Moving)

@@ -20,13 +20,16 @@ func withUnclean(o *options, cmd *cobra.Command) *cobra.Command {
 	var order adminapi.UncleanOrder
 	var partitions []int32
 	f := cmd.Flags()
-	f.BoolVar(&unclean, "unclean", false, "continue partitions that have no leader with their best surviving log; records may be lost")
+	f.BoolVar(&unclean, "unclean", false, "recover leaderless partitions from their best surviving log; records may be lost")
 	f.Int32SliceVarP(&partitions, "partition", "p", nil, "with --unclean and one topic: only these partitions")
-	f.BoolVar(&order.WithoutBucket, "without-bucket", false, "with --unclean: do not wait for the bucket, and give up the records that only it has")
-	f.BoolVar(&order.Execute, "execute", false, "with --unclean: make the change; otherwise it is only shown")
-	cmd.Long += "\n\nWith --unclean, partitions that have lost their majority continue with the best log on the running nodes or in the bucket. Records that only the " +
-		"other replicas have are lost for good, also if their nodes return. A partition without any surviving log continues empty, " +
-		"but only if you name its topic. Without --execute the command only shows its plan."
+	f.BoolVar(&order.WithoutBucket, "without-bucket", false,
+		"with --unclean: do not wait for object storage, and lose the records that exist only there")
+	f.BoolVar(&order.Execute, "execute", false, "with --unclean: run the election instead of showing the plan")
+	cmd.Long += "\n\n" +
+		"With --unclean, partitions that have lost their majority are recovered from the best log on the running " +
+		"nodes or in object storage. Records that exist only on the other replicas are permanently lost, even if " +
+		"their nodes return. A partition without any surviving log restarts empty, but only if you name its topic. " +
+		"Without --execute the command only shows its plan."
 	preferred := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, topics []string) error {
 		switch {
@@ -52,7 +55,8 @@ func withUnclean(o *options, cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-func electUnclean(ctx context.Context, s *session, topics []string, partitions []int32, order adminapi.UncleanOrder) (answer adminapi.UncleanAnswer, err error) {
+func electUnclean(ctx context.Context, s *session, topics []string, partitions []int32,
+	order adminapi.UncleanOrder) (answer adminapi.UncleanAnswer, err error) {
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.ElectionType, req.TimeoutMillis = 1, int32(min(s.timeout.Milliseconds(), math.MaxInt32))
 	req.UnknownTags.Set(adminapi.UncleanTag, []byte{order.Byte()})
@@ -72,8 +76,8 @@ func electUnclean(ctx context.Context, s *session, topics []string, partitions [
 			req.Topics = append(req.Topics, asked)
 		}
 	}
-	// A server that ignores the tag would carry the election out. So it must answer the tag for no
-	// partitions first.
+	// A server that ignores the tagged field would run the election. So probe for support first, with a
+	// request for no partitions.
 	probe := *req
 	probe.Topics = []kmsg.ElectLeadersRequestTopic{}
 	if answer, err = askUnclean(ctx, s.Client, &probe); err != nil || answer.Error != "" {
@@ -82,14 +86,15 @@ func electUnclean(ctx context.Context, s *session, topics []string, partitions [
 	if !order.Execute {
 		return askUnclean(ctx, s.Client, req)
 	}
-	// The client would repeat the order at another node if this one died, and so give this one up.
-	// A request to a named node is sent once.
+	// If this node died, the client would retry on another node, and that election would abandon this
+	// node's replicas. A request to a specific node is sent only once.
 	cluster, err := s.Admin.BrokerMetadata(ctx)
 	if err != nil {
 		return answer, err
 	}
 	if answer, err = askUnclean(ctx, s.Client.Broker(int(cluster.Controller)), req); err != nil {
-		err = fmt.Errorf("%w. If the recovery has begun, it goes on by itself. Start all survivors, and read the plan again before you repeat --execute", err)
+		err = fmt.Errorf("%w. If the recovery has begun, it continues automatically. Start all survivors, and read the "+
+			"plan again before you repeat --execute", err)
 	}
 	return answer, err
 }
@@ -101,7 +106,7 @@ func askUnclean(ctx context.Context, to kmsg.Requestor, req *kmsg.ElectLeadersRe
 	}
 	answer, err = adminapi.Get[adminapi.UncleanAnswer](&resp.UnknownTags, adminapi.UncleanTag)
 	if errors.Is(err, adminapi.ErrAbsent) {
-		err = cmp.Or(kerr.ErrorForCode(resp.ErrorCode), errors.New("the cluster's release does not know --unclean: upgrade all nodes"))
+		err = cmp.Or(kerr.ErrorForCode(resp.ErrorCode), errors.New("the cluster's release does not support --unclean: upgrade all nodes"))
 	}
 	return answer, err
 }
@@ -113,7 +118,8 @@ func showUnclean(s *session, answer adminapi.UncleanAnswer, execute bool) (err e
 		switch {
 		case e.Skipped:
 			result = "left out: no log survives"
-			err = errors.New("some partitions have no surviving log: name their topics to continue them empty, or with the records in the bucket")
+			err = errors.New("some partitions have no surviving log: name their topics to restart them empty, or with " +
+				"the records in object storage")
 		case e.BucketError != "":
 			result += "; waits for the bucket: " + e.BucketError
 		case e.Empty && !e.FromBucket:
@@ -135,7 +141,7 @@ func showUnclean(s *session, answer adminapi.UncleanAnswer, execute bool) (err e
 	case len(rows) == 0:
 		fmt.Fprintln(s.errs, "nothing to do: the partitions have leaders")
 	case !execute:
-		s.note("records that only the replicas under GIVES-UP have are lost for good, also if their nodes return")
+		s.note("records that exist only on the replicas under GIVES-UP are permanently lost, even if their nodes return")
 		err = errors.Join(err, errNotExecuted)
 	}
 	return errors.Join(s.print(append([]adminapi.UncleanElection{}, answer.Partitions...), func() {

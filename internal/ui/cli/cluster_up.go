@@ -30,7 +30,7 @@ func clusterUpCommand() *cobra.Command {
 	o := upOptions{}
 	up := &cobra.Command{
 		Use:   "up",
-		Short: "Start a cluster of server processes on this machine; Ctrl-C stops them all",
+		Short: "Start a local multi-node cluster; Ctrl-C stops it",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return clusterUp(o, cmd.OutOrStdout(), cmd.ErrOrStderr())
@@ -38,12 +38,12 @@ func clusterUpCommand() *cobra.Command {
 	}
 	f := up.Flags()
 	f.IntVar(&o.nodes, "nodes", 3, "the number of nodes")
-	f.StringVar(&o.dir, "dir", "./chronik-cluster", "the directory for the data and logs of the nodes; a cluster that is there already is started again")
+	f.StringVar(&o.dir, "dir", "./chronik-cluster", "the directory for the nodes' data and logs; an existing cluster in it is restarted")
 	f.IntVar(&o.kafkaPort, "kafka-port", 9092, "the Kafka port of the first node; the others use the ports that follow")
 	f.IntVar(&o.raftPort, "raft-port", 5001, "the raft port of the first node")
 	f.IntVar(&o.adminPort, "admin-port", 9644, "the admin port of the first node")
-	f.IntVar(&o.registryPort, "schema-registry-port", 0, "turns the schema registry on, with this port on the first node, such as 8081")
-	f.IntVar(&o.httpPort, "http-port", 0, "serves records and jobs over HTTP, with this port on the first node, such as 8082")
+	f.IntVar(&o.registryPort, "schema-registry-port", 0, "enable the schema registry, with this port on the first node, such as 8081")
+	f.IntVar(&o.httpPort, "http-port", 0, "enable the HTTP API for records and jobs, with this port on the first node, such as 8082")
 	config.DurationVar(f, &o.wait, "wait", 30*time.Second, "how long to wait for all nodes to be ready")
 	f.StringArrayVar(&o.extra, "server-flag", nil, "a flag for every server, such as --server-flag=--num-partitions=6; may be repeated")
 	return up
@@ -146,10 +146,12 @@ func (o upOptions) takenPort() error {
 	for _, use := range []struct {
 		flag  string
 		first int
-	}{{"kafka-port", o.kafkaPort}, {"raft-port", o.raftPort}, {"admin-port", o.adminPort}, {"schema-registry-port", o.registryPort}, {"http-port", o.httpPort}} {
+	}{{"kafka-port", o.kafkaPort}, {"raft-port", o.raftPort}, {"admin-port", o.adminPort},
+		{"schema-registry-port", o.registryPort}, {"http-port", o.httpPort}} {
 		for port := use.first; port != 0 && port < use.first+o.nodes; port++ {
 			if other := flags[port]; other != "" {
-				return fmt.Errorf("--%s and --%s both need port %d, because each node takes the next one: choose ports at least %d apart", other, use.flag, port, o.nodes)
+				return fmt.Errorf("--%s and --%s both need port %d, because each node takes the next one: choose "+
+					"ports at least %d apart", other, use.flag, port, o.nodes)
 			}
 			flags[port] = use.flag
 			l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
@@ -164,8 +166,8 @@ func (o upOptions) takenPort() error {
 	return nil
 }
 
-// clusterCertificates makes the authority of a cluster, if it has none, and new certificates for
-// its nodes, so that the connections between them are encrypted.
+// clusterCertificates creates the cluster's CA, if it has none, and new certificates for its nodes, so
+// that the connections between them are encrypted.
 func clusterCertificates(dir string, nodes int) error {
 	ca := filepath.Join(dir, "ca")
 	p, err := readAuthority(ca)
@@ -211,7 +213,8 @@ func awaitReady(ctx context.Context, o upOptions) error {
 			}
 			select {
 			case <-ctx.Done():
-				return fmt.Errorf("node %d is not ready after %v (%s): see %s", i+1, o.wait, says, filepath.Join(o.dir, fmt.Sprintf("node-%d", i+1), "server.log"))
+				return fmt.Errorf("node %d is not ready after %v (%s): see %s", i+1, o.wait, says,
+					filepath.Join(o.dir, fmt.Sprintf("node-%d", i+1), "server.log"))
 			case <-time.After(20 * time.Millisecond):
 			}
 		}

@@ -17,8 +17,8 @@ import (
 
 func configCommand() *cobra.Command {
 	o := &options{}
-	cmd := connected(&cobra.Command{Use: "config", Short: "Show and change the configs of brokers and groups",
-		Long: "Show and change the configs of brokers and groups while the cluster runs. They have Kafka's names. " + client.OwnersHelp +
+	cmd := connected(&cobra.Command{Use: "config", Short: "Show and alter dynamic broker and group configs",
+		Long: "Show and alter broker and group configs at runtime. Config names are the same as in Kafka. " + client.OwnersHelp +
 			" For topics, use chronik topic describe and chronik topic alter."}, o)
 	cmd.AddCommand(configShow(o), configAlter(o))
 	return cmd
@@ -26,8 +26,8 @@ func configCommand() *cobra.Command {
 
 func configShow(o *options) *cobra.Command {
 	var all bool
-	cmd := &cobra.Command{Use: "show WHAT [NAME...]", Short: "Show the configs of a broker or a group", Args: cobra.MinimumNArgs(1),
-		Long:    "Show the configs that are set for a broker or a group, and where, or those with the given names. " + client.OwnersHelp,
+	cmd := &cobra.Command{Use: "show WHAT [NAME...]", Short: "Show broker or group configs", Args: cobra.MinimumNArgs(1),
+		Long:    "Show a broker's or group's configs and their sources: all that are set, or only the named ones. " + client.OwnersHelp,
 		Example: "  chronik config show broker:1\n  chronik config show broker:1 log.retention.ms\n  chronik config show group:readers --all",
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
 			of, err := s.Owner(ctx, args[0])
@@ -56,10 +56,11 @@ func configShow(o *options) *cobra.Command {
 
 func configAlter(o *options) *cobra.Command {
 	var e edits
-	cmd := &cobra.Command{Use: "alter WHAT --set NAME=VALUE", Short: "Change the configs of a broker, of all brokers, or of a group", Args: cobra.ExactArgs(1),
-		Long: "Change the configs of a broker, of all brokers, or of a group, at once and without a restart. " + client.OwnersHelp +
-			" Some changes lose data, such as a lower retention, fewer backups, or the end of a group's delay. " + alterHelp,
-		Example: "  chronik config alter brokers --set log.retention.ms=3d\n  chronik config alter broker:1 --unset log.retention.ms\n  chronik config alter group:readers --set consumer.session.timeout.ms=60s",
+	cmd := &cobra.Command{Use: "alter WHAT --set NAME=VALUE", Short: "Alter per-broker, cluster-wide or group configs", Args: cobra.ExactArgs(1),
+		Long: "Alter per-broker, cluster-wide or group configs. Changes take effect immediately, without a restart. " + client.OwnersHelp +
+			" Some changes lose data, such as lowering retention, keeping fewer backups, or removing a group's delivery delay. " + alterHelp,
+		Example: "  chronik config alter brokers --set log.retention.ms=3d\n  chronik config alter broker:1 --unset " +
+			"log.retention.ms\n  chronik config alter group:readers --set consumer.session.timeout.ms=60s",
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
 			of, err := s.Owner(ctx, args[0])
 			if err != nil {
@@ -103,7 +104,7 @@ func (e *edits) flags(f *pflag.FlagSet) {
 	f.StringArrayVar(&e.unset, "unset", nil, "reset a config to its default; may be repeated")
 	f.StringArrayVar(&e.add, "append", nil, "add values to a list, name=value; may be repeated")
 	f.StringArrayVar(&e.remove, "subtract", nil, "remove values from a list, name=value; may be repeated")
-	f.BoolVar(&e.dry, "dry-run", false, "only check the request")
+	f.BoolVar(&e.dry, "dry-run", false, "validate the request without applying it")
 	e.do.flag(f)
 }
 

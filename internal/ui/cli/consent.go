@@ -31,11 +31,11 @@ func (c *consent) Set(text string) (err error) {
 	return err
 }
 
-const consentHelp = "This can't be undone. At a terminal the command only shows its plan, unless you give --execute. In a script it acts at once, " +
-	"unless you give --execute=false."
+const consentHelp = "This can't be undone. At a terminal the command only shows its plan, unless you pass --execute. " +
+	"In a script it acts immediately, unless you pass --execute=false."
 
 func (c *consent) flag(f *pflag.FlagSet) {
-	f.VarPF(c, "execute", "", "make the change; with =false, only show it").NoOptDefVal = "true"
+	f.VarPF(c, "execute", "", "apply the change; --execute=false is a dry run").NoOptDefVal = "true"
 }
 
 var errNotExecuted = errors.New("nothing was changed: --execute does it")

@@ -50,37 +50,48 @@ type consuming struct {
 
 func consumeCommand() *cobra.Command {
 	c := &consuming{options: &options{}, uncommitted: map[record.TopicPartition]*kgo.Record{}}
-	cmd := connected(&cobra.Command{Use: "consume TOPIC...", Short: "Read records and print them", Args: cobra.MinimumNArgs(1),
-		Long: "Read records and print the value of each on a line, until Ctrl-C, --count or --until-end. With --group the command joins a consumer group: it shares the partitions with the other members and commits " +
-			"offsets. --from says where to begin. " + client.PositionHelp + ".\n\n" +
-			"With --share the command takes jobs from a queue: it joins a share group, and acknowledges each record once it is printed. A new share group begins at the end of a topic, unless its share.auto.offset.reset says otherwise.\n\n" +
-			"With --exec it is a worker. Each job is printed to the standard input of a new run of the command, whose lock is renewed meanwhile. " +
-			"Exit code 0 accepts the job, and any other releases it. The variables JOB_TOPIC, JOB_PARTITION, JOB_OFFSET and JOB_ATTEMPT describe it.\n\n" +
-			"With --until-end, a compacted topic's output can lack the keys that are written again after the end at which the command stops. To prevent it, pause compaction meanwhile with min.compaction.lag.ms=36500d: the lag counts from the records' own times, which may be old." +
-			"\n\nIn a --format, " + formatHelp + ". No newline follows by itself.",
-		Example: "  chronik consume orders --from yesterday --until-end\n  chronik consume orders -f '%p %o %k: %v\\n'\n  chronik consume orders -e -o json >orders.json    # chronik produce --input json writes them again",
+	cmd := connected(&cobra.Command{Use: "consume TOPIC...", Short: "Consume records from topics and print them", Args: cobra.MinimumNArgs(1),
+		Long: "Consume records and print one value per line, until Ctrl-C, --count or --until-end. With --group the " +
+			"command joins a consumer group, shares the partitions with the other members and commits offsets. --from " +
+			"sets the start position. " + client.PositionHelp + ".\n\n" +
+			"With --share the command consumes jobs from a queue: it joins a share group, and acknowledges each record " +
+			"once it is printed. A new share group begins at the end of a topic, unless its share.auto.offset.reset says " +
+			"otherwise.\n\n" +
+			"With --exec it acts as a worker. It runs the shell command once per job, passes the job on standard input, " +
+			"and renews the job's acquisition lock while the command runs. Exit code 0 accepts the job, and any other " +
+			"releases it. The variables JOB_TOPIC, JOB_PARTITION, JOB_OFFSET and JOB_ATTEMPT describe the job.\n\n" +
+			"With --until-end, a compacted topic's output can miss keys that are overwritten after the offset at which " +
+			"the command stops. To prevent this, pause compaction with min.compaction.lag.ms=36500d. The value is that " +
+			"high because the lag is measured from record timestamps, which may be old.\n\n" +
+			"In a --format, " + formatHelp + ". No newline is appended.",
+		Example: "  chronik consume orders --from yesterday --until-end\n  chronik consume orders -f '%p %o %k: " +
+			"%v\\n'\n  chronik consume orders -e -o json >orders.json    # chronik produce --input json writes them again",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c.topics = args
 			if !cmd.Flags().Changed("decode") {
-				c.schemas.on = c.format == "" && !strings.EqualFold(c.output, "json") && (cmd.Flags().Changed("registry") || c.share.command == "" && onScreen(cmd.OutOrStdout()))
+				c.schemas.on = c.format == "" && !strings.EqualFold(c.output, "json") && (cmd.Flags().Changed("registry") ||
+					c.share.command == "" && onScreen(cmd.OutOrStdout()))
 			}
 			return c.run(cmd)
 		}}, c.options)
 	f := cmd.Flags()
-	f.StringVarP(&c.group, "group", "g", "", "read as a member of this consumer group")
-	f.StringVar(&c.share.group, "share", "", "take jobs as a member of this share group")
-	f.StringVar(&c.share.ack, "ack", "", "with --share, the answer to each record: accept (the default), release or reject")
-	f.StringVar(&c.share.command, "exec", "", "with --share, a shell command that does each job")
-	f.StringVar(&c.from, "from", "", "where to begin; default: start. With --group: start or end, for partitions without a committed offset")
-	f.StringVar(&c.until, "until", "", "stop before this position in each partition, or at its present end")
+	f.StringVarP(&c.group, "group", "g", "", "consume as a member of this consumer group")
+	f.StringVar(&c.share.group, "share", "", "consume jobs as a member of this share group")
+	f.StringVar(&c.share.ack, "ack", "", "with --share, the acknowledgement type: accept (the default), release or reject")
+	f.StringVar(&c.share.command, "exec", "", "with --share, a shell command to run for each job")
+	f.StringVar(&c.from, "from", "", "the start position; default: start. With --group: start or end, for partitions "+
+		"without a committed offset")
+	f.StringVar(&c.until, "until", "", "stop before this position in each partition, or at its current end offset")
 	f.StringVar(&c.where, "where", "", "print only records with "+search.Help)
 	f.IntVarP(&c.count, "count", "n", 0, "stop after this many records")
-	f.BoolVarP(&c.untilEnd, "until-end", "e", false, "stop at the end that the topics had when the command began")
-	f.BoolVarP(&c.verbose, "verbose", "v", false, "also print partition, offset, time, key and headers")
+	f.BoolVarP(&c.untilEnd, "until-end", "e", false, "stop at the end offsets that the topics had when the command started")
+	f.BoolVarP(&c.verbose, "verbose", "v", false, "also print partition, offset, timestamp, key and headers")
 	f.Int32SliceVarP(&c.partitions, "partition", "p", nil, "read only these partitions (not with --group)")
-	f.StringVar(&c.isolation, "isolation", "all", "which records to read: all, or committed, which leaves out those of aborted transactions and waits for the open ones")
-	f.StringVarP(&c.format, "format", "f", "", `print each record in this format of kcat's, for example '%k %v\n'`)
-	f.BoolVarP(&c.null, "null", "Z", false, "print NULL for a key or a value that is null, not nothing")
+	f.StringVar(&c.isolation, "isolation", "all",
+		"the isolation level: all (read_uncommitted), or committed (read_committed), which skips aborted "+
+			"transactions and waits for open ones")
+	f.StringVarP(&c.format, "format", "f", "", `print each record with this kcat format string, for example '%k %v\n'`)
+	f.BoolVarP(&c.null, "null", "Z", false, "print NULL instead of an empty string for a null key or value")
 	c.schemas.flags(cmd, c.options)
 	_ = cmd.RegisterFlagCompletionFunc("isolation", cobra.FixedCompletions([]string{"all", "committed"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
@@ -117,7 +128,8 @@ func (c *consuming) groupOptions() ([]kgo.Opt, error) {
 			}
 		}
 	}
-	return []kgo.Opt{kgo.ConsumerGroup(c.group), kgo.ConsumeTopics(c.topics...), kgo.ConsumeResetOffset(reset), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
+	return []kgo.Opt{kgo.ConsumerGroup(c.group), kgo.ConsumeTopics(c.topics...), kgo.ConsumeResetOffset(reset),
+		kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
 		kgo.OnPartitionsRevoked(forget), kgo.OnPartitionsLost(forget), kgo.KeepControlRecords(),
 		kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { c.member.Store(true) })}, nil
 }
@@ -127,7 +139,7 @@ func (c *consuming) run(cmd *cobra.Command) error {
 		return err
 	}
 	if cmd.Flags().Changed("exec") && strings.TrimSpace(c.share.command) == "" {
-		return errors.New("--exec is empty, which would accept every job undone: give a command")
+		return errors.New("--exec is empty, which would accept every job without processing it: specify a command")
 	}
 	options := c.groupOptions
 	if cmd.Flags().Changed("share") || c.share.ack != "" || c.share.command != "" {
@@ -260,7 +272,7 @@ func (r *reader) assign(ctx context.Context) error {
 			if stop, ok := stops[p.Partition]; ok && stop <= end {
 				end = stop
 			} else if c.untilEnd && end < p.Log.End {
-				s.note(fmt.Sprintf("%s-%d: an open transaction hides the offsets from %d on, also committed records", topic, p.Partition, end))
+				s.note(fmt.Sprintf("%s-%d: an open transaction hides the offsets from %d on, including committed records", topic, p.Partition, end))
 			}
 			if end > p.At {
 				tp := record.TopicPartition{Topic: topic, Partition: p.Partition}
@@ -387,7 +399,7 @@ func (r *reader) poll(ctx context.Context) (kgo.Fetches, error) {
 			return nil, fmt.Errorf("%s is a group of another kind (for a share group, use --share): %w", r.c.group, e.Err)
 		}
 		if errors.Is(e.Err, kerr.KafkaStorageError) {
-			return nil, fmt.Errorf("%s-%d: %w The cause is a disk or the bucket: see chronik cluster status", e.Topic, e.Partition, e.Err)
+			return nil, fmt.Errorf("%s-%d: %w The cause is a disk or object storage: see chronik cluster status", e.Topic, e.Partition, e.Err)
 		}
 		if !joinsAgain(e.Err) && (ctx.Err() == nil || !errors.Is(e.Err, ctx.Err())) {
 			return nil, fmt.Errorf("%s-%d: %w", e.Topic, e.Partition, e.Err)
@@ -396,8 +408,8 @@ func (r *reader) poll(ctx context.Context) (kgo.Fetches, error) {
 	return fetches, nil
 }
 
-// joinsAgain says whether the client has lost its group for a reason that passes, such as a
-// coordinator that moves. It joins again by itself.
+// joinsAgain reports whether the client lost its group membership for a transient reason, such as a
+// coordinator change. The client then rejoins automatically.
 func joinsAgain(err error) bool {
 	var lost *kgo.ErrGroupSession
 	return errors.As(err, &lost) && comesBack(lost.Err)
@@ -409,7 +421,8 @@ func comesBack(err error) bool {
 	if passes(err) || kgo.IsRetryableBrokerErr(err) || errors.Is(err, context.DeadlineExceeded) {
 		return true
 	}
-	return slices.ContainsFunc([]*kerr.Error{kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.RebalanceInProgress, kerr.StaleMemberEpoch, kerr.FencedMemberEpoch},
+	return slices.ContainsFunc([]*kerr.Error{kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.RebalanceInProgress,
+		kerr.StaleMemberEpoch, kerr.FencedMemberEpoch},
 		func(e *kerr.Error) bool { return errors.Is(err, e) })
 }
 

@@ -53,8 +53,9 @@ func (r *reader) runJob(ctx context.Context, job *heldJob) (kgo.AckStatus, error
 	return status, nil
 }
 
-// judgeExit returns the answer to a job by the outcome of its command. fatal says that the command can't
-// be run at all, so that it would use up the attempts of all jobs. Shells say that with 126 and 127.
+// ackForExit maps the outcome of a job's command to an acknowledgement type. fatal means that the command
+// can't be run at all, so it would exhaust the delivery attempts of every job. Shells report that with
+// exit codes 126 and 127.
 func judgeExit(err error, code int, started bool) (status kgo.AckStatus, fatal bool) {
 	if err == nil || errors.Is(err, exec.ErrWaitDelay) { // It has succeeded, and left a process behind.
 		return kgo.AckAccept, false

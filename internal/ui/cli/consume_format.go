@@ -44,8 +44,10 @@ func unescapeFirst(s string) (char, rest string) {
 	return s[:1], s[1:]
 }
 
-const formatHelp = `%s and %v stand for the value, %S for its length (-1: null), %R for the same in four bytes, %k for the key, %K for its length, %t for the topic, ` +
-	`%p for the partition, %o for the offset, %T for the time in milliseconds since 1970, %h for the headers, %% for a percent sign, and \n, \r, \t and \xNN for characters`
+const formatHelp = `%s and %v stand for the value, %S for its length (-1: null), %R for the same in four bytes, %k ` +
+	`for the key, %K for its length, %t for the topic, ` +
+	`%p for the partition, %o for the offset, %T for the time in milliseconds since 1970, %h for the headers, %% for ` +
+	`a percent sign, and \n, \r, \t and \xNN for characters`
 
 // format appends a record to a buffer, as kcat's option -f does.
 type format []func(out []byte, r *kgo.Record) []byte
@@ -96,7 +98,7 @@ func parseFormat(text, null string) (f format, err error) {
 		}
 		token, ok := tokens[text[1]]
 		if !ok {
-			return nil, fmt.Errorf("--format: %q stands for nothing: %s", text[:2], formatHelp)
+			return nil, fmt.Errorf("--format: unknown placeholder %q: %s", text[:2], formatHelp)
 		}
 		f, text = append(f, token), text[2:]
 	}

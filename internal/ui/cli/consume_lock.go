@@ -15,8 +15,9 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-// heldJob is a job that a worker has locked. In an ordered group the lock outlives the session and a
-// planned change of leaders, but the client then drops the job's answers. So they go on without a session.
+// heldJob is a job that a worker has acquired. In an ordered group the lock survives the share session and
+// a planned leader change, but the client then drops the job's acknowledgements. They are then sent
+// without a session.
 type heldJob struct {
 	*kgo.Record
 	r           *reader

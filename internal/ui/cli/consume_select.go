@@ -53,7 +53,7 @@ func (r *reader) stops(ctx context.Context, from client.Places) (map[int32]int64
 	return stops, nil
 }
 
-// doubtAfter is after how many records without a match a search's likely mistakes are named.
+// warnAfter is after how many records without a match a search's likely mistakes are named.
 const doubtAfter = 1000
 
 // wants reports whether a record matches --where. The search sees the fields of a record with a
@@ -81,6 +81,6 @@ func (r *reader) explainSearch() {
 		r.s.note("--where: " + text)
 	}
 	if r.c.group != "" {
-		r.s.note("the group's offsets also pass the records that --where leaves out")
+		r.s.note("the group also commits past the records that --where filters out")
 	}
 }

@@ -31,23 +31,27 @@ type sharing struct {
 
 func (c *consuming) shareOptions() ([]kgo.Opt, error) {
 	sh := &c.share
-	sh.status = map[string]kgo.AckStatus{"": kgo.AckAccept, "accept": kgo.AckAccept, "release": kgo.AckRelease, "reject": kgo.AckReject}[strings.ToLower(sh.ack)]
+	sh.status = map[string]kgo.AckStatus{"": kgo.AckAccept, "accept": kgo.AckAccept, "release": kgo.AckRelease,
+		"reject": kgo.AckReject}[strings.ToLower(sh.ack)]
 	alter := "chronik config alter group:" + sh.group + " --set "
 	switch {
 	case sh.group == "":
 		return nil, errors.New("give the name of a share group: --share GROUP")
 	case sh.command != "" && sh.ack != "":
-		return nil, errors.New("--ack can't be used with --exec: the command's exit code is the answer")
+		return nil, errors.New("--ack can't be used with --exec: the command's exit code determines the acknowledgement")
 	case sh.status == 0:
 		return nil, fmt.Errorf("--ack is accept, release or reject, not %q", sh.ack)
 	case c.group != "" || len(c.partitions) > 0 || c.untilEnd:
-		return nil, errors.New("--share can't be used with --group, --partition or --until-end: the share group decides who gets which record. To stop, use --count")
+		return nil, errors.New("--share can't be used with --group, --partition or --until-end: the share group " +
+			"decides who gets which record. To stop, use --count")
 	case sh.status == kgo.AckRelease && c.count <= 0:
 		return nil, errors.New("--ack release needs --count: each delivery uses up one of a record's attempts. To look at the records, leave out --share")
 	case c.from != "":
-		return nil, errors.New("--from can't be used with --share. For a new group, use " + alter + "share.auto.offset.reset=earliest; for one that exists, chronik group seek")
+		return nil, errors.New("--from can't be used with --share. For a new group, use " + alter +
+			"share.auto.offset.reset=earliest; for one that exists, chronik group seek")
 	case c.isolation != "all":
-		return nil, errors.New("--isolation can't be used with --share, because it applies to the whole group: use " + alter + "share.isolation.level=read_committed")
+		return nil, errors.New("--isolation can't be used with --share, because it applies to the whole group: use " + alter +
+			"share.isolation.level=read_committed")
 	}
 	// A record that is taken and not printed uses up one of its deliveries. So nothing is fetched
 	// ahead. The client then asks one node at a time, and must not wait long at an idle one.
@@ -63,7 +67,8 @@ func (c *consuming) shareOptions() ([]kgo.Opt, error) {
 		sh.client += "-worker-" + rand.Text()[:10]
 	}
 	return []kgo.Opt{kgo.ClientID(sh.client),
-		kgo.ShareGroup(sh.group), kgo.ConsumeTopics(c.topics...), kgo.ShareMaxRecords(most), kgo.ShareMaxRecordsStrict(), kgo.FetchMaxWait(50 * time.Millisecond),
+		kgo.ShareGroup(sh.group), kgo.ConsumeTopics(c.topics...), kgo.ShareMaxRecords(most), kgo.ShareMaxRecordsStrict(),
+		kgo.FetchMaxWait(50 * time.Millisecond),
 		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
 			if err := results.Error(); err != nil {
 				sh.failed.Store(&err)
@@ -92,7 +97,8 @@ func (r *reader) noteAbsence(ctx context.Context) {
 	case <-ctx.Done():
 	case <-time.After(r.c.timeout):
 		if _, err := r.s.DescribeGroups(ctx, []string{r.c.share.group}); errors.Is(err, kerr.GroupIDNotFound) && ctx.Err() == nil {
-			r.s.note("still waiting to join the share group, for which all nodes must run 0.4.0 or later: chronik cluster status shows their versions and problems")
+			r.s.note("still waiting to join the share group, for which all nodes must run 0.4.0 or later: chronik " +
+				"cluster status shows their versions and problems")
 		}
 	}
 }
@@ -103,7 +109,7 @@ func (r *reader) takeJobs(ctx context.Context) error {
 		return err
 	}
 	if r.c.count <= 0 && r.c.share.ack == "" && r.c.share.command == "" {
-		r.s.note("jobs are accepted once they are printed, also if no program reads them: --count 1 takes one at a time")
+		r.s.note("jobs are accepted once they are printed, even if no program reads them: --count 1 takes one at a time")
 	}
 	watched, stop := context.WithCancel(ctx)
 	var watcher sync.WaitGroup

@@ -74,12 +74,12 @@ func TestBadAccessCommandsSayWhatToDo(t *testing.T) {
 	beside(t)
 	single(t)
 	for want, args := range map[string][]string{
-		"name a resource: --topic":              {"acl", "allow", "a", "read"},
-		"is no operation: use one of":           {"acl", "allow", "a", "fly", "--topic", "t"},
-		"an ACL is for one address":             {"acl", "allow", "a", "read", "--topic", "t", "--host", "db"},
-		"does not exist: nobody":                {"user", "delete", "nobody"},
-		"--user and --password-file belong":     {"user", "list", "--user", "a"},
-		"ACLs can be enforced only by a super ": {"acl", "mode", "enforce"},
+		"name a resource: --topic":                {"acl", "allow", "a", "read"},
+		"is not a valid operation: use one of":    {"acl", "allow", "a", "fly", "--topic", "t"},
+		"an ACL is for one address":               {"acl", "allow", "a", "read", "--topic", "t", "--host", "db"},
+		"does not exist: nobody":                  {"user", "delete", "nobody"},
+		"--user and --password-file must be used": {"user", "list", "--user", "a"},
+		"ACLs can be enforced only by a super ":   {"acl", "mode", "enforce"},
 	} {
 		if code, _, errs := chronik(t, "", args...); code == 0 || !strings.Contains(errs, want) {
 			t.Errorf("%s: code %d, %s", args, code, errs)

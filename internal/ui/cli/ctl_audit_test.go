@@ -32,7 +32,8 @@ func TestAuditSaysWhoGetsIn(t *testing.T) {
 	}
 	t.Run("open", func(t *testing.T) {
 		single(t, func(cfg *config.Node) { cfg.RaftAddr = fmt.Sprintf("127.0.0.1:%d", freePorts(t, 1)) })
-		wants(1, "FAULT: ACLs are off", "(--raft-addr) can join the cluster as a node", "note: node 1: programs on its own machine can use the listener PLAINTEXT")
+		wants(1, "FAULT: ACLs are off", "(--raft-addr) can join the cluster as a node",
+			"note: node 1: programs on its own machine can use the listener PLAINTEXT")
 	})
 	t.Run("closed", func(t *testing.T) {
 		file := func(name, text string) string {
@@ -47,10 +48,11 @@ func TestAuditSaysWhoGetsIn(t *testing.T) {
 		t.Setenv(UserVariable, "admin")
 		t.Setenv(PasswordVariable, file("password", "u7Gk2nQw"))
 		single(t, func(cfg *config.Node) {
-			cfg.KafkaAddr, cfg.RaftAddr, cfg.CertsDir, cfg.BootstrapUserFile = "sasl_ssl://127.0.0.1:0", fmt.Sprintf("127.0.0.1:%d", freePorts(t, 1)), dir+"/certs", admins
+			cfg.KafkaAddr, cfg.RaftAddr, cfg.CertsDir, cfg.BootstrapUserFile = "sasl_ssl://127.0.0.1:0",
+				fmt.Sprintf("127.0.0.1:%d", freePorts(t, 1)), dir+"/certs", admins
 		})
 		must(t, "", "acl", "mode", "trial")
-		wants(1, "FAULT: ACLs are on trial")
+		wants(1, "FAULT: ACLs are in trial mode")
 		must(t, "", "acl", "mode", "enforce")
 		wants(0, "note: User:admin is a super user")
 		must(t, "admin-secret\n", "user", "create", "admin", "--from", "-")

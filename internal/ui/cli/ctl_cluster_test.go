@@ -21,7 +21,8 @@ func TestClusterFromTheCommandLine(t *testing.T) {
 	must(t, "a\nb\n", "produce", "wide")
 
 	text := must(t, "", "cluster", "status")
-	for _, want := range []string{"9 partitions: 0 without a leader, 0 lack a replica", "1 topic has fewer than 3 replicas", "chronik reassign plan narrow -r 3"} {
+	for _, want := range []string{"9 partitions: 0 without a leader, 0 lack a replica", "1 topic has fewer than 3 replicas",
+		"chronik reassign plan narrow -r 3"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in:\n%s", want, text)
 		}
@@ -65,7 +66,8 @@ func TestClusterFromTheCommandLine(t *testing.T) {
 		}
 		return nil
 	})
-	for _, bad := range [][]string{{"cluster", "drain", "x"}, {"cluster", "drain", "9"}, {"cluster", "restart-ready", "9"}, {"cluster", "explain", "none", "0"}} {
+	for _, bad := range [][]string{{"cluster", "drain", "x"}, {"cluster", "drain", "9"}, {"cluster", "restart-ready", "9"},
+		{"cluster", "explain", "none", "0"}} {
 		if code, _, errs := chronik(t, "", bad...); code == 0 || errs == "" {
 			t.Errorf("%q: exit code %d, %q", bad, code, errs)
 		}
@@ -120,7 +122,7 @@ func TestOneAddressIsNotTakenForTheCluster(t *testing.T) {
 	reach(t, nodes[0].KafkaAddr())
 	must(t, "", "topic", "create", "wide", "-r", "2")
 	must(t, "", "topic", "create", "narrow", "-r", "1")
-	if code, out, errs := chronik(t, "", "reassign", "plan", "narrow"); code == 0 || !strings.Contains(errs, "one-address") {
+	if code, out, errs := chronik(t, "", "reassign", "plan", "narrow"); code == 0 || !strings.Contains(errs, "single-endpoint") {
 		t.Errorf("planned with code %d: %s%s", code, out, errs)
 	}
 	var plan struct {
@@ -139,11 +141,11 @@ func TestOneAddressIsNotTakenForTheCluster(t *testing.T) {
 	}
 	must(t, "", "reassign", "plan", "wide", "--to", "1,2", "-r", "2")
 	must(t, "", "cluster", "restart-ready", "2", "--wait") // each node of the first release named itself
-	if _, out, _ := chronik(t, "", "cluster", "status"); !strings.Contains(out, "one-address") {
+	if _, out, _ := chronik(t, "", "cluster", "status"); !strings.Contains(out, "single-endpoint") {
 		t.Errorf("status hides that it sees one node only:\n%s", out)
 	}
 	must(t, "", "topic", "delete", "wide", "--execute")
-	if code, _, errs := chronik(t, "", "cluster", "drain", "2", "--wait"); code == 0 || !strings.Contains(errs, "one-address") {
+	if code, _, errs := chronik(t, "", "cluster", "drain", "2", "--wait"); code == 0 || !strings.Contains(errs, "single-endpoint") {
 		t.Errorf("drained with code %d: %s", code, errs)
 	}
 }

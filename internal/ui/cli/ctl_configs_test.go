@@ -31,7 +31,8 @@ func TestConfigsOfBrokersAndGroups(t *testing.T) {
 	if got := configs(t, "brokers"); len(got) != 2 || got["log.retention.ms"] != "259200000" || got["log.scrub.bytes.per.second"] != "16777216" {
 		t.Errorf("set for all brokers: %v", got)
 	}
-	if got := configs(t, "broker:1", "log.retention.ms", "log.segment.bytes"); len(got) != 2 || got["log.retention.ms"] != "86400000" || got["log.segment.bytes"] != "1073741824" {
+	if got := configs(t, "broker:1", "log.retention.ms", "log.segment.bytes"); len(got) != 2 ||
+		got["log.retention.ms"] != "86400000" || got["log.segment.bytes"] != "1073741824" {
 		t.Errorf("two of the broker's: %v", got)
 	}
 	must(t, "", "config", "alter", "broker:1", "--unset", "log.retention.ms", "--dry-run")
@@ -43,7 +44,8 @@ func TestConfigsOfBrokersAndGroups(t *testing.T) {
 	// A shorter retention of all brokers deletes records of topics without their own:
 	// --execute=false shows it.
 	code, out, errs := chronik(t, "", "config", "alter", "brokers", "--set", "log.retention.ms=1h", "--execute=false")
-	if code != 1 || !strings.Contains(errs, "nothing was changed") || strings.Join(strings.Fields(out), " ") != "CONFIG FROM TO DELETES log.retention.ms 259200000 3600000 records" {
+	if code != 1 || !strings.Contains(errs, "nothing was changed") ||
+		strings.Join(strings.Fields(out), " ") != "CONFIG FROM TO DELETES log.retention.ms 259200000 3600000 records" {
 		t.Errorf("code %d, %s%s", code, out, errs)
 	}
 
@@ -97,7 +99,8 @@ func TestLagOfAllGroups(t *testing.T) {
 		t.Errorf("%v, %v", rows, err)
 	}
 	// A group that does not exist is an error, and does not hide the others.
-	if code, out, errs := chronik(t, "", "group", "lag", "x", "none"); code != 1 || !strings.Contains(out, "x ") || !strings.Contains(errs, "none: GROUP_ID_NOT_FOUND") {
+	if code, out, errs := chronik(t, "", "group", "lag", "x", "none"); code != 1 || !strings.Contains(out, "x ") ||
+		!strings.Contains(errs, "none: GROUP_ID_NOT_FOUND") {
 		t.Errorf("code %d, %s%s", code, out, errs)
 	}
 }

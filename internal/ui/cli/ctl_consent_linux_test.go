@@ -168,7 +168,8 @@ func TestCommandsThatDestroyAskPeopleForExecute(t *testing.T) {
 		{"group delete g", "g      Empty  0        1"},
 		{"cluster remove 1", "1     "},
 	} {
-		if code, screen := typed(c.line); code != 1 || !strings.Contains(screen, c.shows) || !strings.Contains(screen, "nothing was changed: --execute does it") {
+		if code, screen := typed(c.line); code != 1 || !strings.Contains(screen, c.shows) ||
+			!strings.Contains(screen, "nothing was changed: --execute does it") {
 			t.Errorf("chronik %s: code %d\n%s", c.line, code, screen)
 		}
 		if code, out, errs := chronik(t, "", append(strings.Fields(c.line), "--execute=false")...); code != 1 || !strings.Contains(out, c.shows) {

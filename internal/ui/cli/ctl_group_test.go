@@ -136,8 +136,10 @@ func TestShareGroupsFromTheCommandLine(t *testing.T) {
 	run("group delete w --execute", 0, "w deleted")
 	run("group describe w", 1, "GROUP_ID_NOT_FOUND")
 
-	for flags, want := range map[string]string{"--share r": "another type", "--share=": "--share GROUP", "--ack reject": "--share GROUP", "--share w --ack no": "accept, release or reject",
-		"--share w --ack release": "--count", "typo --share w": "typo", "--share w -e": "--count", "--share w --from start": "share.auto.offset.reset", "--share w --isolation committed": "share.isolation.level"} {
+	for flags, want := range map[string]string{"--share r": "another type", "--share=": "--share GROUP",
+		"--ack reject": "--share GROUP", "--share w --ack no": "accept, release or reject",
+		"--share w --ack release": "--count", "typo --share w": "typo", "--share w -e": "--count",
+		"--share w --from start": "share.auto.offset.reset", "--share w --isolation committed": "share.isolation.level"} {
 		run("consume jobs "+flags, 1, want)
 	}
 }

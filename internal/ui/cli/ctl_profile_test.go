@@ -23,9 +23,9 @@ func TestProfilesKeepClustersAndLogins(t *testing.T) {
 	other := os.Getenv(BrokersVariable)
 	converse(t,
 		exchange{"topic create there --profile prod", 0, "", "created"},
-		exchange{"topic list --profile prod --user eve", 1, "", "belong together"},
+		exchange{"topic list --profile prod --user eve", 1, "", "must be used together"},
 		exchange{"topic list --profile none", 1, "", "no profile none"},
-		exchange{"profile set ../x -b " + other, 1, "", "no name of a profile"},
+		exchange{"profile set ../x -b " + other, 1, "", "not a valid profile name"},
 		exchange{"profile use prod", 0, "", BrokersVariable},
 		exchange{"topic list -o json", 0, "[]", ""})
 	if t.Failed() {
@@ -35,7 +35,8 @@ func TestProfilesKeepClustersAndLogins(t *testing.T) {
 	converse(t,
 		exchange{"topic describe there", 0, "*", "using the profile prod"},
 		exchange{"topic list -o json -b " + other, 0, "[]", ""})
-	if out := must(t, "", "profile", "list") + must(t, "", "profile", "list", "-o", "json"); strings.Contains(out, "sesame") || !strings.Contains(out, `"current": true`) {
+	if out := must(t, "", "profile", "list") + must(t, "", "profile", "list", "-o", "json"); strings.Contains(out, "sesame") ||
+		!strings.Contains(out, `"current": true`) {
 		t.Errorf("the list:\n%s", out)
 	}
 	if file := filepath.Join(dir, "prod.toml"); runtime.GOOS != "windows" {

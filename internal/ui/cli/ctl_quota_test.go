@@ -22,7 +22,7 @@ func TestQuotasFromTheCommandLine(t *testing.T) {
 		t.Errorf("%s", out)
 	}
 	for want, args := range map[string][]string{
-		"does not say whose quota it is": {"quota", "set", "ann", "produce=1"},
+		"is not a quota entity":          {"quota", "set", "ann", "produce=1"},
 		"NAME is one of produce, fetch":  {"quota", "set", "user:ann", "speed=1"},
 		"is not a number of bytes":       {"quota", "set", "user:ann", "produce=fast"},
 		"must be above 0":                {"quota", "set", "user:ann", "produce=0"},

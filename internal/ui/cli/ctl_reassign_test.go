@@ -69,7 +69,8 @@ func TestReassignFromTheCommandLine(t *testing.T) {
 	// A node that was busy learns of the move slightly later, and sizes are unknown until every
 	// node has answered.
 	eventually(t, func() error {
-		if status(); len(rows) != 1 || rows[0].Topic != "m" || !slices.Equal(rows[0].Adding, []int32{unused}) || !slices.Equal(rows[0].Removing, had[:1]) || rows[0].Bytes < 4<<20 {
+		if status(); len(rows) != 1 || rows[0].Topic != "m" || !slices.Equal(rows[0].Adding, []int32{unused}) ||
+			!slices.Equal(rows[0].Removing, had[:1]) || rows[0].Bytes < 4<<20 {
 			return fmt.Errorf("moving: %+v", rows)
 		}
 		return nil

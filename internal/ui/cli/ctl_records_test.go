@@ -39,7 +39,8 @@ func TestCopiesOfTopicsAreExact(t *testing.T) {
 	}
 	defer client.Close()
 	for i, value := range [][]byte{[]byte("plain"), nil, {}, []byte("a\xffb"), []byte("two\r\nlines \x00"), []byte(strings.Repeat("\x01", 700_000))} {
-		r := &kgo.Record{Partition: int32(i % 3), Key: []byte{0xfe, byte(i)}, Value: value, Headers: []kgo.RecordHeader{{Key: "h", Value: value[:min(len(value), 3)]}, {Key: "h"}}}
+		r := &kgo.Record{Partition: int32(i % 3), Key: []byte{0xfe, byte(i)}, Value: value,
+			Headers: []kgo.RecordHeader{{Key: "h", Value: value[:min(len(value), 3)]}, {Key: "h"}}}
 		if i == 0 {
 			r.Key = nil
 		}
@@ -70,7 +71,8 @@ func TestCopiesOfTopicsAreExact(t *testing.T) {
 		t.Errorf("JSON taken for lines: code %d, %s", code, errs)
 	}
 	must(t, "", "topic", "create", "narrow", "-p", "1")
-	if code, _, errs := chronik(t, `{"value":"v","timestamp":"2020-01-01T00:00:00Z"}`, "produce", "narrow", "-i", "json"); code != 0 || strings.Count(errs, "older than narrow keeps them") != 1 {
+	if code, _, errs := chronik(t, `{"value":"v","timestamp":"2020-01-01T00:00:00Z"}`, "produce", "narrow", "-i",
+		"json"); code != 0 || strings.Count(errs, "older than narrow keeps them") != 1 {
 		t.Errorf("an old record in a topic that keeps a week: code %d, %s", code, errs)
 	}
 	for input, says := range map[string]string{
@@ -132,7 +134,8 @@ func TestCompactedTopicsNeedKeys(t *testing.T) {
 	must(t, "", "topic", "create", "c", "-p", "1", "-c", "cleanup.policy=compact")
 	for input, args := range map[string][]string{"v\n": nil, `{"key":null,"value":"v"}`: {"--input", "json"}} {
 		code, _, errs := chronik(t, input, append([]string{"produce", "c"}, args...)...)
-		if code != 1 || !strings.Contains(errs, "record 1 has no key, and c is compacted") || !strings.Contains(errs, "--key-separator") || strings.Contains(errs, "INVALID_RECORD") {
+		if code != 1 || !strings.Contains(errs, "record 1 has no key, and c is compacted") ||
+			!strings.Contains(errs, "--key-separator") || strings.Contains(errs, "INVALID_RECORD") {
 			t.Errorf("code %d, %s", code, errs)
 		}
 	}
@@ -181,7 +184,7 @@ func TestATableIsImportedInTwoAttempts(t *testing.T) {
 	}
 	args := []string{"produce", "orders", "--input", "csv", "--key-column", "id", "--time-column", "when"}
 	code, _, errs := chronik(t, strings.Replace(table, "070;2026-01-31", "070;soon", 1), args...)
-	if code != 1 || !strings.Contains(errs, `line 72: column "when": "soon" is not a time`) || !strings.Contains(errs, "--skip 70 goes on behind them") {
+	if code != 1 || !strings.Contains(errs, `line 72: column "when": "soon" is not a time`) || !strings.Contains(errs, "--skip 70 resumes after them") {
 		t.Fatalf("code %d, %s", code, errs)
 	}
 	must(t, table, append(args, "--skip", "70")...)
@@ -199,7 +202,7 @@ func TestAnImportThatStopsWhileSkippingKeepsItsPlace(t *testing.T) {
 	single(t)
 	must(t, "", "topic", "create", "again", "-p", "1")
 	code, _, errs := chronik(t, "a=1\nb=2\nc\n", "produce", "again", "-K", "=", "--skip", "70")
-	if code != 1 || !strings.Contains(errs, "--skip 70 goes on") {
+	if code != 1 || !strings.Contains(errs, "--skip 70 resumes") {
 		t.Errorf("code %d, %s", code, errs)
 	}
 }
@@ -210,7 +213,8 @@ func TestAnImportWhoseLastRecordIsRefusedSaysHowFarItCame(t *testing.T) {
 	single(t)
 	must(t, "", "topic", "create", "small", "-p", "1", "-c", "max.message.bytes=2000")
 	code, _, errs := chronik(t, "text\na\nb\n"+strings.Repeat("c", 3000)+"\n", "produce", "small", "--input", "csv")
-	if code != 1 || !strings.Contains(errs, "record 3 was not acknowledged") || !strings.Contains(errs, "max.message.bytes") || !strings.Contains(errs, "--skip 2 goes on") {
+	if code != 1 || !strings.Contains(errs, "record 3 was not acknowledged") || !strings.Contains(errs, "max.message.bytes") ||
+		!strings.Contains(errs, "--skip 2 resumes") {
 		t.Errorf("code %d, %s", code, errs)
 	}
 }

@@ -86,7 +86,8 @@ func reach(t *testing.T, brokers string) {
 func chronik(t *testing.T, input string, args ...string) (code int, out, errs string) {
 	t.Helper()
 	var o, e bytes.Buffer
-	if slices.Contains([]string{"topic", "group", "produce", "consume", "reassign", "cluster", "user", "acl", "config", "quota", "txn", "apply", "export"}, args[0]) {
+	if slices.Contains([]string{"topic", "group", "produce", "consume", "reassign", "cluster", "user", "acl", "config",
+		"quota", "txn", "apply", "export"}, args[0]) {
 		flags := []string{args[0], "--timeout", bound.String()} // the usual 15 s are not enough for a busy machine
 		if brokers, ok := found.Load(t); ok {
 			flags = append(flags, "--brokers", brokers.(string))
@@ -126,7 +127,8 @@ func TestTopicsFromTheCommandLine(t *testing.T) {
 	if err := json.Unmarshal([]byte(must(t, "", "topic", "describe", "a", "-o", "json")), &described); err != nil {
 		t.Fatal(err)
 	}
-	if d := described[0]; len(d.Partitions) != 3 || d.Partitions[1].End != 3 || d.Partitions[1].Bytes == 0 || len(d.Configs) != 1 || d.Configs[0].Value != "100000" {
+	if d := described[0]; len(d.Partitions) != 3 || d.Partitions[1].End != 3 || d.Partitions[1].Bytes == 0 ||
+		len(d.Configs) != 1 || d.Configs[0].Value != "100000" {
 		t.Errorf("%+v", d)
 	}
 	must(t, "", "topic", "alter", "a", "--set", "retention.ms=50000", "--unset", "segment.ms")
@@ -134,8 +136,10 @@ func TestTopicsFromTheCommandLine(t *testing.T) {
 	if out := must(t, "", "topic", "describe", "a"); !strings.Contains(out, "retention.ms=50000\n") {
 		t.Errorf("after alter:\n%s", out)
 	}
-	for _, args := range [][]string{{"create", "inert", "-c", "min.insync.replicas=2", "-c", "retention.ms=5"}, {"alter", "inert", "--set", "min.insync.replicas=3", "--set", "segment.jitter.ms=5"}} {
-		if code, _, errs := chronik(t, "", append([]string{"topic"}, args...)...); code != 0 || strings.Count(errs, "note:") != 1 || !strings.Contains(errs, "note: min.insync.replicas: Without effect") {
+	for _, args := range [][]string{{"create", "inert", "-c", "min.insync.replicas=2", "-c", "retention.ms=5"},
+		{"alter", "inert", "--set", "min.insync.replicas=3", "--set", "segment.jitter.ms=5"}} {
+		if code, _, errs := chronik(t, "", append([]string{"topic"}, args...)...); code != 0 ||
+			strings.Count(errs, "note:") != 1 || !strings.Contains(errs, "note: min.insync.replicas: Without effect") {
 			t.Errorf("%v: code %d, says\n%s", args, code, errs)
 		}
 	}
@@ -209,7 +213,8 @@ func TestUntilEndEndsWithoutALastRecord(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	for _, r := range []*kgo.Record{{Key: []byte("a"), Value: []byte("stays")}, {Key: []byte("b"), Value: []byte("goes")}, {Key: []byte("b")}, {Partition: 1, Key: []byte("b")}} {
+	for _, r := range []*kgo.Record{{Key: []byte("a"), Value: []byte("stays")}, {Key: []byte("b"), Value: []byte("goes")},
+		{Key: []byte("b")}, {Partition: 1, Key: []byte("b")}} {
 		r.Topic = "c"
 		if err := client.ProduceSync(t.Context(), r).FirstErr(); err != nil {
 			t.Fatal(err)
@@ -259,7 +264,7 @@ func TestCommandLineMistakesSayWhatToDo(t *testing.T) {
 		{[]string{"cluster", "elct"}, "did you mean elect?"},
 		{[]string{"cluster", "elect", "missing"}, "UNKNOWN_TOPIC"},
 		{[]string{"cluster", "remove", "7"}, "7"},
-		{[]string{"cluster", "abandon-disk", "1", "--execute"}, "does not wait"},
+		{[]string{"cluster", "abandon-disk", "1", "--execute"}, "is not waiting"},
 		{[]string{"reassign", "start"}, "plan"},
 		{[]string{"reassign", "start", "--plan", "/no/such/file"}, "no such file"},
 		{[]string{"reassign", "start", "--plan", empty}, "t-0 has no replicas"},

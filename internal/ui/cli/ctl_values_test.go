@@ -18,8 +18,10 @@ import (
 func TestValuesAsPeopleTypeThem(t *testing.T) {
 	beside(t)
 	single(t)
-	code, _, errs := chronik(t, "", "topic", "create", "v", "-p", "1", "-c", "retention.ms=7d", "-c", "retention.bytes=1GB", "-c", "compression.type=ZSTD", "-c", "segment.bytes=64MiB")
-	if want := "note: 1GB is 1000000000 bytes, and 1GiB would be 1073741824\n"; code != 0 || !strings.Contains(errs, want) || strings.Count(errs, "note:") != 1 {
+	code, _, errs := chronik(t, "", "topic", "create", "v", "-p", "1", "-c", "retention.ms=7d", "-c", "retention.bytes=1GB",
+		"-c", "compression.type=ZSTD", "-c", "segment.bytes=64MiB")
+	if want := "note: 1GB is 1000000000 bytes, and 1GiB would be 1073741824\n"; code != 0 || !strings.Contains(errs, want) ||
+		strings.Count(errs, "note:") != 1 {
 		t.Errorf("code %d, %s", code, errs)
 	}
 	configs := func() string {
@@ -34,7 +36,8 @@ func TestValuesAsPeopleTypeThem(t *testing.T) {
 	if got := configs(); got != "[{compression.type zstd} {retention.bytes 1000000000} {retention.ms 604800000} {segment.bytes 67108864}]" {
 		t.Error(got)
 	}
-	must(t, "", "topic", "alter", "v", "--set", "retention.ms=2 weeks", "--unset", "retention.bytes", "--unset", "segment.bytes", "--append", "cleanup.policy=COMPACT")
+	must(t, "", "topic", "alter", "v", "--set", "retention.ms=2 weeks", "--unset", "retention.bytes", "--unset",
+		"segment.bytes", "--append", "cleanup.policy=COMPACT")
 	if got := configs(); got != "[{cleanup.policy delete,compact} {compression.type zstd} {retention.ms 1209600000}]" {
 		t.Error(got)
 	}
@@ -47,7 +50,8 @@ func TestValuesAsPeopleTypeThem(t *testing.T) {
 			t.Errorf("%s: code %d, %s", args, code, errs)
 		}
 	}
-	if code, _, errs := chronik(t, "", "quota", "set", "user:ann", "produce=10MB/s", "fetch=1 GiB"); code != 0 || strings.Count(errs, "note:") != 1 || !strings.Contains(errs, "10MB is 10000000 bytes") {
+	if code, _, errs := chronik(t, "", "quota", "set", "user:ann", "produce=10MB/s", "fetch=1 GiB"); code != 0 ||
+		strings.Count(errs, "note:") != 1 || !strings.Contains(errs, "10MB is 10000000 bytes") {
 		t.Errorf("code %d, %s", code, errs)
 	}
 	if out := must(t, "", "quota", "list"); !strings.Contains(out, "produce=10000000 fetch=1GiB") {

@@ -72,8 +72,8 @@ type dialer struct {
 	ends   map[string]time.Time // when the certificate of each broker ends, by address
 }
 
-// silence says when to connect again to a broker that has not answered in time, and how long to
-// wait for its answer then.
+// silence is the backoff state of a broker that did not respond in time: when to reconnect, and with which
+// timeout.
 type silence struct {
 	patience time.Duration // the timeout for the first answer on the next connection
 	until    time.Time     // before this time, no connection is attempted
@@ -180,8 +180,8 @@ func (d *dialer) dial(ctx context.Context, network, addr string) (conn net.Conn,
 	return t, nil
 }
 
-// certificates returns when the certificates of the brokers end that the client has connected to,
-// by their addresses.
+// certificates returns the certificate expiry times of the brokers that the client has connected to, by
+// address.
 func (d *dialer) certificates() map[string]time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()

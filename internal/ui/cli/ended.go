@@ -49,8 +49,8 @@ func reasonIn(log string, from int64) string {
 		return ""
 	}
 	lines := strings.Split(strings.TrimSpace(string(b)), "\n")
-	// A server's last words are for people. The Go runtime's come first, before the stacks of all
-	// goroutines.
+	// A server prints its fatal error last. The Go runtime prints its own first, before the goroutine
+	// stacks.
 	for _, says := range []func(string) bool{
 		func(l string) bool { return strings.HasPrefix(l, "chronik-server: ") },
 		func(l string) bool { return strings.HasPrefix(l, "panic: ") || strings.HasPrefix(l, "fatal error: ") },

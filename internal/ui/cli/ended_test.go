@@ -11,8 +11,9 @@ func TestReasonIsTheLineThatSaysWhy(t *testing.T) {
 	const before = "chronik-server: something of an earlier run\n"
 	long := strings.Repeat("time=1 level=INFO msg=x\n", 10_000)
 	for name, c := range map[string]struct{ log, want string }{
-		"nothing":       {"time=1 level=INFO msg=leading\n", ""},
-		"last words":    {"time=1 level=ERROR msg=first\nchronik-server: stopped, because it can't go on: a disk failed\n", "stopped, because it can't go on: a disk failed"},
+		"nothing": {"time=1 level=INFO msg=leading\n", ""},
+		"last words": {"time=1 level=ERROR msg=first\nchronik-server: stopped, because it can't go on: a disk failed\n",
+			"stopped, because it can't go on: a disk failed"},
 		"panic":         {"time=1 level=ERROR msg=first\npanic: index out of range\n\ngoroutine 1 [running]:\nmain.f()\n", "panic: index out of range"},
 		"error in log":  {"time=1 level=ERROR msg=\"no space\"\ntime=2 level=INFO msg=leading\n", "time=1 level=ERROR msg=\"no space\""},
 		"error as JSON": {"{\"level\":\"ERROR\",\"msg\":\"stopping\",\"error\":\"no space\"}\n", "no space"},

@@ -26,7 +26,8 @@ type unreadableError struct {
 }
 
 func (e *unreadableError) Error() string {
-	return fmt.Sprintf("%s-%d: the batch of offsets %d to %d holds records that can't be read, as their producer sent them\nTo read on behind it, give --partition %d --from %d",
+	return fmt.Sprintf("%s-%d: the batch of offsets %d to %d holds records that can't be read, as their producer sent "+
+		"them\nTo skip the batch, use --partition %d --from %d",
 		e.tp.Topic, e.tp.Partition, e.first, e.last, e.tp.Partition, e.last+1)
 }
 
@@ -51,7 +52,8 @@ func (r *reader) checkGap(ctx context.Context, rec *kgo.Record) error {
 		case failing.IsZero():
 			failing = time.Now()
 		case time.Since(failing) >= max(r.c.timeout, time.Second):
-			return fmt.Errorf("stopped after %d records: %s-%d at offset %d: %w\nTo wait longer, give --timeout", r.printed, tp.Topic, tp.Partition, at, cmp.Or(err, errNoBatch))
+			return fmt.Errorf("stopped after %d records: %s-%d at offset %d: %w\nTo wait longer, give --timeout", r.printed,
+				tp.Topic, tp.Partition, at, cmp.Or(err, errNoBatch))
 		}
 		select {
 		case <-time.After(quietFor):

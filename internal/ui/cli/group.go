@@ -17,14 +17,15 @@ import (
 
 func groupCommand() *cobra.Command {
 	o := &options{}
-	cmd := connected(&cobra.Command{Use: "group", Short: "Show consumer, share and streams groups, and move their offsets"}, o)
+	cmd := connected(&cobra.Command{Use: "group", Short: "Manage consumer, share and streams groups and their offsets"}, o)
 	cmd.AddCommand(groupList(o), groupLags(o), groupDescribe(o), groupOffsets(o), groupSeek(o), groupRequeue(o), groupDelete(o))
 	return cmd
 }
 
 func groupList(o *options) *cobra.Command {
 	var states, types []string
-	cmd := &cobra.Command{Use: "list [PATTERN...]", Aliases: []string{"ls"}, Short: "List groups", Long: "List all groups, or those that fit a pattern. " + patternHelp,
+	cmd := &cobra.Command{Use: "list [PATTERN...]", Aliases: []string{"ls"}, Short: "List groups",
+		Long: "List all groups, or those that match a pattern. " + patternHelp,
 		RunE: o.run(func(ctx context.Context, s *session, patterns []string) error {
 			rows, failed := s.Groups(ctx, states, types)
 			fits := matcher(patterns...)
@@ -32,7 +33,8 @@ func groupList(o *options) *cobra.Command {
 			err := s.print(rows, func() {
 				var lines [][]string
 				for _, r := range rows {
-					lines = append(lines, []string{r.Group, client.OrDash(r.Type), client.OrDash(r.State), client.OrDash(r.ProtocolType), fmt.Sprint(r.Coordinator)})
+					lines = append(lines, []string{r.Group, client.OrDash(r.Type), client.OrDash(r.State),
+						client.OrDash(r.ProtocolType), fmt.Sprint(r.Coordinator)})
 				}
 				s.table("GROUP TYPE STATE PROTOCOL COORDINATOR", lines)
 			})
@@ -44,7 +46,7 @@ func groupList(o *options) *cobra.Command {
 }
 
 func groupDescribe(o *options) *cobra.Command {
-	return &cobra.Command{Use: "describe GROUP...", Short: "Show the members of groups, their partitions and their lag", Args: cobra.MinimumNArgs(1),
+	return &cobra.Command{Use: "describe GROUP...", Short: "Show group members, partition assignments and lag", Args: cobra.MinimumNArgs(1),
 		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
 			out, err := s.DescribeGroups(ctx, names)
 			if len(out) == 0 {
@@ -74,7 +76,8 @@ func (s *session) showGroup(d client.GroupDetail) {
 	} else if d.Type == client.StreamsGroup {
 		what = "streams group"
 	}
-	fmt.Fprintf(s.out, "%s %s: %s, protocol %s, coordinator %d, %d members, lag %s\n", what, d.Group, d.State, client.OrDash(d.Protocol), d.Coordinator, len(d.Members), lag)
+	fmt.Fprintf(s.out, "%s %s: %s, protocol %s, coordinator %d, %d members, lag %s\n", what, d.Group, d.State,
+		client.OrDash(d.Protocol), d.Coordinator, len(d.Members), lag)
 	if waiting := d.Waiting(); waiting != "" {
 		fmt.Fprintln(s.out, "waiting:", waiting)
 	}
@@ -100,7 +103,8 @@ func (s *session) showGroup(d client.GroupDetail) {
 		if d.Type == client.ShareGroup {
 			p.Member = fmt.Sprint(p.Members)
 		}
-		lines = append(lines, []string{p.Topic, fmt.Sprint(p.Partition), client.Number(p.Committed), client.Number(p.End), client.Number(p.Lag), client.OrDash(p.Member), client.OrDash(p.Error)})
+		lines = append(lines, []string{p.Topic, fmt.Sprint(p.Partition), client.Number(p.Committed), client.Number(p.End),
+			client.Number(p.Lag), client.OrDash(p.Member), client.OrDash(p.Error)})
 	}
 	if len(lines) > 0 {
 		s.table(head, lines)
@@ -116,7 +120,7 @@ type committedRow struct {
 }
 
 func groupOffsets(o *options) *cobra.Command {
-	return &cobra.Command{Use: "offsets GROUP", Short: "Show the offsets that a group has committed, or where a share group's unfinished records start", Args: cobra.ExactArgs(1),
+	return &cobra.Command{Use: "offsets GROUP", Short: "Show a group's committed offsets, or a share group's start offsets", Args: cobra.ExactArgs(1),
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
 			all, _, err := s.GroupOffsets(ctx, args[0])
 			if err != nil {
@@ -134,7 +138,8 @@ func groupOffsets(o *options) *cobra.Command {
 			err = s.print(rows, func() {
 				var lines [][]string
 				for _, r := range rows {
-					lines = append(lines, []string{r.Topic, fmt.Sprint(r.Partition), fmt.Sprint(r.Offset), client.Number(int64(r.Epoch)), client.OrDash(r.Metadata)})
+					lines = append(lines, []string{r.Topic, fmt.Sprint(r.Partition), fmt.Sprint(r.Offset),
+						client.Number(int64(r.Epoch)), client.OrDash(r.Metadata)})
 				}
 				s.table("TOPIC PARTITION OFFSET EPOCH METADATA", lines)
 			})
@@ -148,10 +153,12 @@ func groupSeek(o *options) *cobra.Command {
 	var by int64
 	var partitions []int32
 	var execute, share bool
-	cmd := &cobra.Command{Use: "seek GROUP --to POSITION", Short: "Move a group's committed offsets", Args: cobra.ExactArgs(1),
-		Long: "Move a group's committed offsets. The group must have no members. Without --execute the command only shows the planned changes. " + client.PositionHelp +
-			". --by moves each offset forward or back from its committed value. --to-group and --to-file take the offsets from elsewhere. " +
-			"A group that does not exist is created: as a share group with --share, or if its name has configs of share groups, and otherwise as a consumer group.",
+	cmd := &cobra.Command{Use: "seek GROUP --to POSITION", Short: "Reset a group's committed offsets", Args: cobra.ExactArgs(1),
+		Long: "Reset a group's committed offsets. The group must have no active members. Without --execute the command " +
+			"only shows the planned changes. " + client.PositionHelp +
+			". --by shifts each offset forward or back from its committed value. --to-group and --to-file copy the " +
+			"offsets from another group or a file. A group that does not exist is created: as a share group with " +
+			"--share, or if share group configs are set for its name, and otherwise as a consumer group.",
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
 			g, err := s.Seeker(ctx, args[0], share)
 			if err != nil {
@@ -189,12 +196,13 @@ func groupSeek(o *options) *cobra.Command {
 	f := cmd.Flags()
 	f.StringSliceVarP(&topics, "topic", "t", nil, "only these topics; default: all for which the group has committed offsets")
 	f.Int32SliceVarP(&partitions, "partition", "p", nil, "only these partitions")
-	f.StringVar(&to, "to", "", "the position to move to")
-	f.StringVar(&other, "to-group", "", "move to the offsets of this group")
-	f.StringVar(&file, "to-file", "", "move to the offsets in this file: the output of chronik group offsets, or lines of topic, partition and offset; - is standard input")
-	f.Int64Var(&by, "by", 0, "move this many records forward, or back if negative")
-	f.BoolVar(&share, "share", false, "the group is a share group, also if it does not exist yet")
-	f.BoolVar(&execute, "execute", false, "make the change")
+	f.StringVar(&to, "to", "", "the position to reset to")
+	f.StringVar(&other, "to-group", "", "copy the offsets of this group")
+	f.StringVar(&file, "to-file", "", "reset to the offsets in this file: the output of chronik group offsets, or "+
+		"lines of topic, partition and offset; - is standard input")
+	f.Int64Var(&by, "by", 0, "shift by this many records; negative values shift back")
+	f.BoolVar(&share, "share", false, "treat the group as a share group, even if it does not exist yet")
+	f.BoolVar(&execute, "execute", false, "reset the offsets instead of showing the plan")
 	cmd.MarkFlagsMutuallyExclusive("to", "by", "to-group", "to-file")
 	cmd.MarkFlagsOneRequired("to", "by", "to-group", "to-file")
 	return cmd

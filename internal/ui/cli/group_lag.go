@@ -11,8 +11,9 @@ import (
 )
 
 func groupLags(o *options) *cobra.Command {
-	return &cobra.Command{Use: "lag [GROUP...]", Short: "Show how far groups are behind, all of them or some",
-		Long: "Show for each group and topic how many records the group has not committed or finished yet. Without groups, all are shown. chronik group describe shows each partition.",
+	return &cobra.Command{Use: "lag [GROUP...]", Short: "Show consumer lag by group and topic",
+		Long: "Show consumer lag by group and topic: the number of records not yet committed or, in a share group, " +
+			"finished. All groups are shown by default. Use chronik group describe for per-partition lag.",
 		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
 			var errs []error
 			if len(names) == 0 {

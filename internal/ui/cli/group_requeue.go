@@ -14,9 +14,11 @@ import (
 
 func groupRequeue(o *options) *cobra.Command {
 	var execute bool
-	cmd := &cobra.Command{Use: "requeue GROUP", Short: "Queue the jobs of a share group's dead letters again", Args: cobra.ExactArgs(1),
-		Long: "Write the jobs of a share group's dead letters to their topics again, where every group gets them. The share group GROUP" +
-			client.RequeuedSuffix + " remembers these letters, so a second run does not repeat them. Without --execute the command only counts them.",
+	cmd := &cobra.Command{Use: "requeue GROUP", Short: "Requeue jobs from a share group's dead-letter queue (DLQ)", Args: cobra.ExactArgs(1),
+		Long: "Produce the jobs in a share group's dead-letter queue to their original topics, where every group " +
+			"receives them. The share group GROUP" +
+			client.RequeuedSuffix + " tracks which records were requeued, so a second run skips them. Without " +
+			"--execute the command only counts them.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s, ctx, done, err := o.open(cmd, true, client.RequeueOptions()...)
 			if err != nil {
@@ -33,7 +35,7 @@ func groupRequeue(o *options) *cobra.Command {
 			}
 			return errors.Join(err, s.showRequeued(counts, execute))
 		}}
-	cmd.Flags().BoolVar(&execute, "execute", false, "make the change")
+	cmd.Flags().BoolVar(&execute, "execute", false, "requeue the jobs instead of counting them")
 	return cmd
 }
 
@@ -48,7 +50,8 @@ func (s *session) showRequeued(counts client.Requeued, executed bool) error {
 		}
 	})
 	if counts.Gone > 0 {
-		s.note(fmt.Sprintf("%d letters are left out: they have no copy of a job that is deleted, or the group does not read its topic any more", counts.Gone))
+		s.note(fmt.Sprintf("%d dead-letter records were skipped: the original job is deleted and they hold no copy, or "+
+			"the group no longer consumes its topic", counts.Gone))
 	}
 	switch {
 	case len(counts.Jobs) == 0:

@@ -19,9 +19,9 @@ import (
 
 func linkCommand() *cobra.Command {
 	o := &options{}
-	cmd := &cobra.Command{Use: "link", Short: "Copy topics from another cluster with their offsets, to move here or to keep a standby"}
+	cmd := &cobra.Command{Use: "link", Short: "Mirror topics and offsets from another cluster, for migration or disaster recovery"}
 	cmd.AddCommand(linkCreate(o), linkStatus(o), linkVerify(o), linkPromote(o), linkAdopt(o), linkDelete(o),
-		linkSwitch(o, "pause", "Stop copying for now; the mirrors stay readable"), linkSwitch(o, "resume", "Go on copying"))
+		linkSwitch(o, "pause", "Pause replication; mirror topics stay readable"), linkSwitch(o, "resume", "Resume replication"))
 	return connected(cmd, o)
 }
 
@@ -88,14 +88,15 @@ func executeAndPrint(what *adminapi.LinkCommand, done string) func(context.Conte
 }
 
 func executeFlag(cmd *cobra.Command, what *adminapi.LinkCommand) *cobra.Command {
-	cmd.Flags().BoolVar(&what.Execute, "execute", false, "make the change; without it, only check and show it")
+	cmd.Flags().BoolVar(&what.Execute, "execute", false, "apply the change instead of only validating and showing it")
 	return cmd
 }
 
 func linkCreate(o *options) *cobra.Command {
 	var what adminapi.LinkCommand
 	var rate string
-	cmd := &cobra.Command{Use: "create NAME", Short: "Begin to copy the cluster that NAME.properties in the nodes' --links-dir names, or replace a link's settings", Args: cobra.ExactArgs(1),
+	cmd := &cobra.Command{Use: "create NAME", Short: "Create or reconfigure a link to the source cluster in " +
+		"NAME.properties of the nodes' --links-dir", Args: cobra.ExactArgs(1),
 		PreRunE: func(*cobra.Command, []string) (err error) {
 			if what.Settings.Rate, err = config.ParseBytes(rate); err != nil {
 				return fmt.Errorf("--rate: %w", err)
@@ -104,11 +105,12 @@ func linkCreate(o *options) *cobra.Command {
 		},
 		RunE: o.linkAction(&what, executeAndPrint(&what, "is set up; chronik link status shows its progress"))}
 	f := cmd.Flags()
-	f.StringVar(&what.Settings.Topics, "topics", "", "a regular expression for the whole names of the topics, also of later ones")
-	f.StringVar(&what.Settings.Exclude, "exclude", "", "a regular expression for topics to leave out")
+	f.StringVar(&what.Settings.Topics, "topics", "",
+		"a regular expression that matches whole topic names, including topics created later")
+	f.StringVar(&what.Settings.Exclude, "exclude", "", "a regular expression for topics to exclude")
 	f.StringVar(&what.Settings.Groups, "groups", "", "a regular expression for the groups whose offsets are copied")
-	f.BoolVar(&what.Settings.ACLs, "acls", false, "copy all ACLs of topics, groups and transactional ids")
-	f.StringVar(&rate, "rate", "0", "bytes a second that each node may fetch, such as 50MB; 0 sets no limit")
+	f.BoolVar(&what.Settings.ACLs, "acls", false, "copy all topic, group and transactional id ACLs")
+	f.StringVar(&rate, "rate", "0", "the fetch throughput limit per node in bytes per second, such as 50MB; 0 is unlimited")
 	return executeFlag(cmd, &what)
 }
 
@@ -119,21 +121,23 @@ func linkSwitch(o *options, verb, short string) *cobra.Command {
 
 func linkDelete(o *options) *cobra.Command {
 	var what adminapi.LinkCommand
-	return executeFlag(&cobra.Command{Use: "delete NAME", Short: "Delete a link without mirrors; its promoted topics and its ACLs stay", Args: cobra.ExactArgs(1),
+	return executeFlag(&cobra.Command{Use: "delete NAME", Short: "Delete a link that has no mirror topics; promoted " +
+		"topics and ACLs are kept", Args: cobra.ExactArgs(1),
 		RunE: o.linkAction(&what, executeAndPrint(&what, "deleted"))}, &what)
 }
 
 func linkAdopt(o *options) *cobra.Command {
 	var what adminapi.LinkCommand
-	cmd := &cobra.Command{Use: "adopt NAME [TOPIC...]", Short: "Make topics mirrors of their promoted copies, without copying their records again", Args: cobra.MinimumNArgs(1),
+	cmd := &cobra.Command{Use: "adopt NAME [TOPIC...]", Short: "Turn topics into mirrors of their promoted copies " +
+		"(failback), without a full copy", Args: cobra.MinimumNArgs(1),
 		RunE: o.linkAction(&what, executeAndPrint(&what, "copies these topics, which are read-only here"))}
-	cmd.Flags().BoolVar(&what.All, "all", false, "all topics of which the source has a promoted copy")
+	cmd.Flags().BoolVar(&what.All, "all", false, "all topics that have a promoted copy on the source cluster")
 	return executeFlag(cmd, &what)
 }
 
 func linkStatus(o *options) *cobra.Command {
-	return &cobra.Command{Use: "status [NAME]", Short: "Show the mirrors, their lag, and what is left out", Args: cobra.MaximumNArgs(1),
-		Long: "Show the mirrors, their lag, and what is left out. With a name, -o json has each partition too.",
+	return &cobra.Command{Use: "status [NAME]", Short: "Show mirror topics, replication lag, and what is not mirrored", Args: cobra.MaximumNArgs(1),
+		Long: "Show mirror topics, replication lag, and what is not mirrored. With a link name, -o json includes each partition.",
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
 			links, err := s.DescribeLinks(ctx, cmp.Or(args...))
 			if err != nil {

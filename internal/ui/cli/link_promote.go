@@ -19,7 +19,8 @@ import (
 
 func linkPromote(o *options) *cobra.Command {
 	var what adminapi.LinkCommand
-	cmd := &cobra.Command{Use: "promote NAME [TOPIC...]", Short: "Make mirrors writable, once they have all records and offsets of their stopped source", Args: cobra.MinimumNArgs(1),
+	cmd := &cobra.Command{Use: "promote NAME [TOPIC...]", Short: "Make mirror topics writable once they have caught up " +
+		"with their stopped source", Args: cobra.MinimumNArgs(1),
 		PreRunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flag("skip").Changed && !what.Force {
 				return errors.New("--skip needs --force")
@@ -29,8 +30,10 @@ func linkPromote(o *options) *cobra.Command {
 		RunE: o.linkAction(&what, func(ctx context.Context, s *session) error { return promote(ctx, s, what) })}
 	f := cmd.Flags()
 	f.BoolVar(&what.All, "all", false, "all mirrors of the link")
-	f.BoolVar(&what.Force, "force", false, "do not ask the source: what was not copied is lost, and open transactions are aborted")
-	f.Int64Var(&what.Skip, "skip", 100_000_000, "with --force: how many offsets each partition leaves out, so that none of the lost ones is used again")
+	f.BoolVar(&what.Force, "force", false, "fail over without contacting the source; unreplicated records are lost, "+
+		"and open transactions are aborted")
+	f.Int64Var(&what.Skip, "skip", 100_000_000,
+		"with --force: the number of offsets to skip in each partition, so that lost offsets are not reused")
 	return executeFlag(cmd, &what)
 }
 
@@ -59,7 +62,7 @@ func describeLink(ctx context.Context, s *session, name string, topics []string)
 	})
 	for i, topic := range topics {
 		if i == len(l.Mirrors) || l.Mirrors[i].Name != topic {
-			return l, fmt.Errorf("%q is no mirror of link %s: chronik link status %[2]s lists them", topic, name)
+			return l, fmt.Errorf("%q is not a mirror of link %s: chronik link status %[2]s lists them", topic, name)
 		}
 	}
 	return l, nil
@@ -81,7 +84,7 @@ func promote(ctx context.Context, s *session, what adminapi.LinkCommand) error {
 	for began := time.Now(); ; {
 		l, err := insist(ctx, s, func() (client.Link, error) { return describeLink(ctx, s, what.Name, names) })
 		if err != nil {
-			return fmt.Errorf("stopped waiting, and the cluster goes on: %w", err)
+			return fmt.Errorf("stopped waiting; the operation continues in the cluster: %w", err)
 		}
 		done := !what.Execute || !slices.ContainsFunc(l.Mirrors, underWay)
 		awaited := names

@@ -24,7 +24,7 @@ type comparedTopic struct {
 	Difference string `json:"difference,omitempty"`
 }
 
-// verdict returns nil if a topic in a state equals its source, or is catching up with it.
+// check returns nil if a mirror topic in the given state equals its source or is catching up with it.
 func (t comparedTopic) verdict(state string) error {
 	switch {
 	case t.Difference != "":
@@ -37,9 +37,10 @@ func (t comparedTopic) verdict(state string) error {
 
 func linkVerify(o *options) *cobra.Command {
 	var what adminapi.LinkCommand
-	return &cobra.Command{Use: "verify NAME [TOPIC...]", Short: "Compare each copied record with the source's", Args: cobra.MinimumNArgs(1),
-		Long: "Compare each copied record with the source's: offset, key, value, headers, time, and whether it was aborted. The nodes read both sides, up to the first open transaction. " +
-			"Each side compacts by itself, so records that only one side of a compacted topic has are just counted.",
+	return &cobra.Command{Use: "verify NAME [TOPIC...]", Short: "Compare every mirrored record with the source cluster", Args: cobra.MinimumNArgs(1),
+		Long: "Compare every mirrored record with the source cluster: offset, key, value, headers, timestamp, and " +
+			"whether it was aborted. The nodes read both sides up to the first open transaction. The clusters compact " +
+			"independently, so in a compacted topic, records found on one side only are just counted.",
 		RunE: o.linkAction(&what, func(ctx context.Context, s *session) error {
 			l, err := describeLink(ctx, s, what.Name, what.Topics)
 			if err != nil {
@@ -57,7 +58,8 @@ func linkVerify(o *options) *cobra.Command {
 					return err
 				}
 				verdict = errors.Join(verdict, t.verdict(l.State(m)))
-				all, lines = append(all, t), append(lines, []string{t.Topic, fmt.Sprint(t.Equal), fmt.Sprint(t.Compacted), fmt.Sprint(t.Lag), cmp.Or(t.Difference, "none")})
+				all, lines = append(all, t), append(lines, []string{t.Topic, fmt.Sprint(t.Equal), fmt.Sprint(t.Compacted),
+					fmt.Sprint(t.Lag), cmp.Or(t.Difference, "none")})
 			}
 			return cmp.Or(s.print(all, func() { s.table("TOPIC EQUAL COMPACTED LAG DIFFERENCE", lines) }), verdict)
 		})}

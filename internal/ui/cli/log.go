@@ -29,10 +29,10 @@ import (
 )
 
 func logCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "log", Short: "Check or print the files of a data directory, without a server and without changing them"}
+	cmd := &cobra.Command{Use: "log", Short: "Inspect a data directory offline, without modifying it"}
 	verify := &cobra.Command{
 		Use:   "verify DIR",
-		Short: "Check the data that a node needs; exit code 1 on damage",
+		Short: "Check a node's data for corruption; exit with 1 if any is found",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			warnRunning(args[0], cmd.ErrOrStderr())
@@ -67,18 +67,20 @@ func logCommand() *cobra.Command {
 	f.Int64Var(&o.from, "from", 0, "the offset to start at; in a write-ahead log, the raft index")
 	f.IntVar(&o.most, "max", math.MaxInt, "print at most this many lines; lost files are named after the last record")
 	f.BoolVar(&o.batches, "batches", false, "print batch headers instead of records")
-	f.BoolVar(&committed, "committed", false, "print only what a read_committed consumer gets; with -o json, as produce --input json takes it")
+	f.BoolVar(&committed, "committed", false,
+		"print only what a read_committed consumer sees; with -o json, in the format of produce --input json")
 	dump.MarkFlagsMutuallyExclusive("committed", "batches")
 	cmd.AddCommand(verify, dump)
 	return cmd
 }
 
-// warnRunning prints a warning if a server uses the directory: files that it is writing at the
-// moment may look damaged.
+// warnRunning prints a warning if a server uses the directory: files that it is writing at the moment may
+// look corrupt.
 func warnRunning(dir string, out io.Writer) {
 	for range 6 { // from a segment's file up to the data directory
 		if isRunning(dir) {
-			fmt.Fprintf(out, "a server is running on %s: files that it is writing may look damaged; to be sure, stop it and check again\n", dir)
+			fmt.Fprintf(out, "a server is running on %s: files that it is writing may look corrupt; to be sure, stop "+
+				"it and check again\n", dir)
 			return
 		}
 		dir = filepath.Dir(dir)
@@ -91,7 +93,7 @@ func isRunning(dir string) bool { return vfs.OS{}.Locked(filepath.Join(dir, "LOC
 // errEnough ends a dump that has printed as many lines as were asked for.
 var errEnough = errors.New("enough")
 
-// fileByte is a place in a file.
+// fileByte is a byte position in a file.
 type fileByte struct {
 	file string
 	pos  int64
@@ -106,7 +108,7 @@ type dumpOptions struct {
 	errs    io.Writer // takes notes
 	// reported has the places at which the scan of a write-ahead log has found damage.
 	reported map[fileByte]bool
-	// checkpoints has the result of soundCheckpoints, by its directory.
+	// checkpoints has the result of intactCheckpoints, by its directory.
 	checkpoints map[string]map[uint64]wal.Checkpoint
 	// next has the offset behind the last printed batch, by the partition's directory.
 	next map[string]int64
@@ -162,7 +164,8 @@ func (o *dumpOptions) dump(path string) error {
 		others = nil // it holds topics, so its other directories count as topics too
 	}
 	if slices.ContainsFunc(others, func(s string) bool { return filepath.Base(s) == "topics" || filepath.Base(s) == "wal" }) {
-		return fmt.Errorf("%s is a whole data directory: name one partition (%s) or the write-ahead log (%s)", path, filepath.Join(path, "topics", "TOPIC", "PARTITION.GROUP"), filepath.Join(path, "wal"))
+		return fmt.Errorf("%s is a whole data directory: name one partition (%s) or the write-ahead log (%s)", path,
+			filepath.Join(path, "topics", "TOPIC", "PARTITION.GROUP"), filepath.Join(path, "wal"))
 	}
 	if len(inner) == 0 {
 		return fmt.Errorf("%s contains neither segments nor a write-ahead log", path)
@@ -341,7 +344,8 @@ func (o *dumpOptions) wal(dir, only string) error {
 			return nil
 		}
 		l := walLine{r.File, r.Offset, r.Kind.String(), r.Group, r.Seq, r.Index, r.Term, r.Bytes, r.Bad}
-		s := fmt.Sprintf("%s:%d  %s  group %d number %d  index %d term %d  %d bytes", filepath.Base(l.File), l.Byte, l.Kind, l.Group, l.Number, l.Index, l.Term, l.Size)
+		s := fmt.Sprintf("%s:%d  %s  group %d number %d  index %d term %d  %d bytes", filepath.Base(l.File), l.Byte, l.Kind,
+			l.Group, l.Number, l.Index, l.Term, l.Size)
 		if r.Hard != nil {
 			s += fmt.Sprintf("  (term %d, vote %d, commit %d)", r.Hard.Term, r.Hard.Vote, r.Hard.Commit)
 		}
@@ -380,4 +384,4 @@ func (o *dumpOptions) wal(dir, only string) error {
 	return nil
 }
 
-var errDamage = errors.New("damage was found: see the lines above, and docs/damage.md for the remedy")
+var errDamage = errors.New("corruption was found: see the lines above, and docs/damage.md for how to repair it")

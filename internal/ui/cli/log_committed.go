@@ -76,7 +76,7 @@ func (o *dumpOptions) committedBatch(dir string, h record.Header, batch []byte) 
 	switch {
 	case h.IsControl():
 		m, err := record.ParseMarker(batch)
-		// A marker with a later beginning shows that the one before was lost with damaged bytes.
+		// A marker with a later start shows that the previous marker was lost to corruption.
 		if open && (err != nil || !m.Commit || m.First > first) {
 			r.withheld[first] = true
 		}

@@ -18,8 +18,8 @@ import (
 
 // This file chooses the files and batches that `log dump` prints.
 
-// soundCheckpoints returns the checkpoints in a write-ahead log by Raft group, without those of
-// damaged groups. It returns nil if the log can't be read.
+// intactCheckpoints returns the checkpoints in a write-ahead log by Raft group, without those of corrupt
+// groups. It returns nil if the log can't be read.
 func soundCheckpoints(dir string) map[uint64]wal.Checkpoint {
 	rep, err := wal.Verify(vfs.OS{}, dir)
 	if err != nil || rep.Corrupt != nil {
@@ -34,9 +34,9 @@ func soundCheckpoints(dir string) map[uint64]wal.Checkpoint {
 	return all
 }
 
-// listed returns the files that a checkpoint lists in a directory of segments, and the offset at
-// which they end. ok is false unless that is DATA/topics/TOPIC/PARTITION.GROUP/GENERATION, and a
-// sound checkpoint in DATA/wal describes it.
+// listed returns the files that a checkpoint lists in a directory of segments, and the offset at which
+// they end. ok is false unless that is DATA/topics/TOPIC/PARTITION.GROUP/GENERATION, and an intact
+// checkpoint in DATA/wal describes it.
 func (o *dumpOptions) listed(dir string) (list []salvage.File, end int64, ok bool) {
 	abs, err := filepath.Abs(dir)
 	_, group, ok := partition.ParseDirName(filepath.Base(filepath.Dir(abs)))
@@ -62,7 +62,8 @@ func (o *dumpOptions) listed(dir string) (list []salvage.File, end int64, ok boo
 		list = append(list, salvage.File{Path: r.path(&row, manifest.Log), Base: row.Base, End: row.End.Offset, Number: row.Number, Row: &row})
 	}
 	if marked { // records that differ from the other replicas' have right checksums
-		fmt.Fprintf(o.errs, "%s: the server has marked records as damaged, so some may be wrong or missing: `chronik log verify` lists them\n", dir)
+		fmt.Fprintf(o.errs, "%s: the server has marked records as corrupt, so some may be wrong or missing: `chronik "+
+			"log verify` lists them\n", dir)
 	}
 	return list, r.Manifest.End(), true
 }
@@ -80,8 +81,8 @@ func (o *dumpOptions) file(path string) error {
 	return err
 }
 
-// segments prints a directory in which the files found are. With a checkpoint, it prints the files
-// that it lists and those that were begun later.
+// segments prints a directory, given the files found in it. With a checkpoint, it prints the files that
+// the checkpoint lists and those created later.
 func (o *dumpOptions) segments(dir string, found []salvage.File) error {
 	list, end, ok := o.listed(dir)
 	if !ok {

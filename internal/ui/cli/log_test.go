@@ -105,7 +105,8 @@ func TestLogVerifyAndDump(t *testing.T) {
 
 	before := contentOf(t, dir)
 	out := must(t, "", "log", "verify", dir)
-	for _, want := range []string{"ok       write-ahead log", "(the cluster's metadata)", "ok       orders-0: 1 segments", "offsets 0 to 2", "no damage found"} {
+	for _, want := range []string{"ok       write-ahead log", "(the cluster's metadata)", "ok       orders-0: 1 segments",
+		"offsets 0 to 2", "no damage found"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("verify does not say %q:\n%s", want, out)
 		}
@@ -120,7 +121,8 @@ func TestLogVerifyAndDump(t *testing.T) {
 		t.Errorf("dump:\n%s", out)
 	}
 	var r recordLine
-	if out := must(t, "", "log", "dump", file, "-o", "json", "--from", "1", "--max", "1"); json.Unmarshal([]byte(out), &r) != nil || r.Offset != 1 || r.Value == nil || *r.Value != "second" {
+	if out := must(t, "", "log", "dump", file, "-o", "json", "--from", "1", "--max", "1"); json.Unmarshal([]byte(out),
+		&r) != nil || r.Offset != 1 || r.Value == nil || *r.Value != "second" {
 		t.Errorf("dump as JSON:\n%s", out)
 	}
 	if out := must(t, "", "log", "dump", file, "--batches"); strings.Count(out, "offsets ") != 3 {
@@ -182,7 +184,8 @@ func TestDumpGoesOnBehindAnUnreadableBatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	out := must(t, "", "log", "dump", file)
-	if strings.Count(out, "\n") != 3 || !strings.Contains(out, "UNREADABLE  records of offsets 1-1") || !strings.Contains(out, `value "third"`) || strings.Contains(out, "DAMAGED") {
+	if strings.Count(out, "\n") != 3 || !strings.Contains(out, "UNREADABLE  records of offsets 1-1") ||
+		!strings.Contains(out, `value "third"`) || strings.Contains(out, "DAMAGED") {
 		t.Errorf("dump:\n%s", out)
 	}
 }

@@ -35,7 +35,8 @@ type verifier struct {
 }
 
 func verifyDir(dir string, out io.Writer) error {
-	v := &verifier{out: out, dir: dir, checkpoints: map[uint64]wal.GroupReport{}, found: map[uint64]bool{}, names: map[uint64]string{}, replicas: map[uint64]uint64{}}
+	v := &verifier{out: out, dir: dir, checkpoints: map[uint64]wal.GroupReport{}, found: map[uint64]bool{},
+		names: map[uint64]string{}, replicas: map[uint64]uint64{}}
 	logDir, topics := filepath.Join(dir, "wal"), filepath.Join(dir, "topics")
 	_, errLog := os.Stat(logDir)
 	_, errTopics := os.Lstat(topics)
@@ -112,7 +113,8 @@ func (v *verifier) wal(dir string, id *bootstrap.Identity, isNew bool) error {
 				continue
 			}
 		}
-		fmt.Fprintf(v.out, "ok       %s: term %d, vote %d, commit %d, checkpoint %d, entries %d to %d\n", name, g.Hard.Term, g.Hard.Vote, g.Hard.Commit, g.Checkpoint.Index, g.First, g.Last)
+		fmt.Fprintf(v.out, "ok       %s: term %d, vote %d, commit %d, checkpoint %d, entries %d to %d\n", name, g.Hard.Term,
+			g.Hard.Vote, g.Hard.Commit, g.Checkpoint.Index, g.First, g.Last)
 	}
 	return nil
 }
@@ -206,14 +208,16 @@ func (v *verifier) note(format string, args ...any) {
 func (v *verifier) partition(topic, dir string) error {
 	index, group, ok := partition.ParseDirName(filepath.Base(dir))
 	if want, named := v.names[group]; !ok || named && want != filepath.Join(topic, filepath.Base(dir)) {
-		v.note("%s is not the name of a partition's directory, so the server does not read it: give it its name back, or move it out of the data directory", dir)
+		v.note("%s is not the name of a partition's directory, so the server does not read it: give it its name back, "+
+			"or move it out of the data directory", dir)
 		return nil
 	}
 	name := fmt.Sprintf("%s-%d", topic, index)
 	v.found[group] = true
 	g, known := v.checkpoints[group]
 	if v.replayed && !known {
-		v.note("%s: the write-ahead log has no group %d: if it was deleted, the next start removes %s; if its log was lost, the next start reports that", name, group, dir)
+		v.note("%s: the write-ahead log has no group %d: if it was deleted, the next start removes %s; if its log was "+
+			"lost, the next start reports that", name, group, dir)
 		return nil
 	}
 	disk := generations(dir)
@@ -343,7 +347,7 @@ func (v *verifier) file(name string, x segment.Inspected) {
 		v.bad("%s: %s", name, cause.Detail())
 	}
 	if x.Row.Damaged && len(x.Damage) == 0 {
-		v.note("%s: %s is sound again: the server has marked it as damaged, and clears the mark when it has checked it", name, x.File)
+		v.note("%s: %s is intact again: the server has marked it as corrupt, and clears the mark when it has checked it", name, x.File)
 	}
 	if x.BadSeal != "" {
 		v.note("%s: %s is damaged or missing; the index is rebuilt when it is needed", name, x.BadSeal)
@@ -355,8 +359,8 @@ func (v *verifier) file(name string, x segment.Inspected) {
 	}
 }
 
-// unopened checks a directory of segments whose write-ahead log is damaged. A start does not
-// recover it, and a torn end can't be told from damage to acknowledged records.
+// unopened checks a segment directory whose write-ahead log is corrupt. Startup does not recover it, and a
+// torn write at its end can't be distinguished from corruption of acknowledged records.
 func (v *verifier) unopened(name, dir string) error {
 	names, err := vfs.OS{}.List(dir)
 	list := salvage.List(dir, names)
@@ -370,7 +374,8 @@ func (v *verifier) unopened(name, dir string) error {
 		err := f.Scan(vfs.OS{}, func(x salvage.Found) error {
 			if x.Damage != nil {
 				sound = false
-				v.bad("%s: %s at byte %d: damage or an unfinished write, and the write-ahead log may lack the records: save them with `log dump`", name, f.Path, x.Pos)
+				v.bad("%s: %s at byte %d: damage or an unfinished write, and the write-ahead log may lack the "+
+					"records: save them with `log dump`", name, f.Path, x.Pos)
 			} else {
 				bytes, batches, end = bytes+int64(len(x.Batch)), batches+1, max(end, x.Header.LastOffset()+1)
 			}

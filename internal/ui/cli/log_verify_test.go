@@ -108,9 +108,9 @@ func TestLogVerifySaysThatARestoredFileIsSound(t *testing.T) {
 	must(t, "a\n", "produce", "t")
 	closeLeft(t, n)
 	noErrors(t, os.Rename(file+".bak", file))
-	verifySays(t, dir, "note     t-0: "+file+" is sound again", "7 batches, offsets 0 to 6")
+	verifySays(t, dir, "note     t-0: "+file+" is intact again", "7 batches, offsets 0 to 6")
 	for _, path := range []string{file, filepath.Dir(file)} {
-		if code, _, errs := chronik(t, "", "log", "dump", path, "--max", "1"); code != 0 || strings.Count(errs, "has marked records as damaged") != 1 {
+		if code, _, errs := chronik(t, "", "log", "dump", path, "--max", "1"); code != 0 || strings.Count(errs, "has marked records as corrupt") != 1 {
 			t.Errorf("a dump of %s: code %d\n%s", path, code, errs)
 		}
 	}

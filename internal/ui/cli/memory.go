@@ -65,8 +65,8 @@ func (c *collector) follow(ctx context.Context) (wait func()) {
 	return func() { <-done }
 }
 
-// quietHeap finds the end of a burst, such as a start with many partitions. A quiet process would
-// collect that garbage only minutes later, and then keep the room for it.
+// quietHeap detects the end of a burst, such as a start with many partitions. A quiet process would
+// collect that garbage only minutes later, and then keep the memory.
 type quietHeap struct {
 	allocated uint64 // at the last tick
 	least     uint64 // the smallest heap since the last release

@@ -24,10 +24,10 @@ func addNodeCommands(root *cobra.Command, code *int) {
 			},
 		}
 	}
-	root.AddCommand(refused("server", "Run a node"), refused("sim", "Simulate clusters"), refused("log", "Check or print the files of a data directory"))
-	root.AddCommand(refused("recover", "Continue a cluster that has lost most of its nodes"))
+	root.AddCommand(refused("server", "Run a node"), refused("sim", "Simulate clusters"), refused("log", "Inspect a data directory offline"))
+	root.AddCommand(refused("recover", "Recover a cluster that has lost its quorum"))
 	if cluster, _, err := root.Find([]string{"cluster"}); err == nil {
-		cluster.AddCommand(refused("up", "Start a cluster of server processes on this machine"))
+		cluster.AddCommand(refused("up", "Start a local multi-node cluster"))
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-const patternHelp = "In a pattern, * stands for any text and ? for one character. Put it in quotes, or the shell reads it."
+const patternHelp = "In a pattern, * matches any text and ? matches one character. Quote it to prevent shell expansion."
 
 // matcher returns a function that reports whether a name fits one of the patterns. Without
 // patterns all names fit.
@@ -34,14 +34,17 @@ type deletion struct {
 
 func (d *deletion) flags(cmd *cobra.Command) {
 	d.flag(cmd.Flags())
-	cmd.Flags().BoolVar(&d.match, "match", false, "the names are patterns such as 'test-*'; scripts need --execute too then. Only a pattern that begins with _ finds names that do")
+	cmd.Flags().BoolVar(&d.match, "match", false,
+		"treat names as patterns such as 'test-*'; requires --execute, even in scripts. Names that begin with _ "+
+			"match only patterns that begin with _")
 }
 
 // names returns what the arguments stand for, which may be nothing.
-func (d *deletion) names(ctx context.Context, s *session, args []string, list func(context.Context, *kadm.Client) ([]string, error)) (names []string, err error) {
+func (d *deletion) names(ctx context.Context, s *session, args []string, list func(context.Context, *kadm.Client) ([]string,
+	error)) (names []string, err error) {
 	if !d.match {
 		if strings.ContainsAny(strings.Join(args, ""), "*?") {
-			s.note("names are taken as they are: with --match they are patterns")
+			s.note("names are matched literally: use --match for patterns")
 		}
 		return args, nil
 	}

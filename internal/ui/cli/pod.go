@@ -16,14 +16,14 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/pod"
 )
 
-// podPatience is how long the chart's commands try to get a conclusive view of the cluster.
+// podTimeout is how long the chart's commands try to get a conclusive view of the cluster.
 const podPatience = 30 * time.Second
 
-// podCommand returns the commands that the Helm chart runs in its containers. They are hidden,
-// because people have no use for them.
+// podCommand returns the commands that the Helm chart runs in its containers. They are hidden, because
+// they are not meant for users.
 func podCommand() *cobra.Command {
 	o := &options{}
-	cmd := connected(&cobra.Command{Use: "pod", Short: "Steps of the Helm chart", Hidden: true}, o)
+	cmd := connected(&cobra.Command{Use: "pod", Short: "Internal commands used by the Helm chart", Hidden: true}, o)
 	for _, step := range []*cobra.Command{podPrepare(), podHold(o), podCheck(o), podAwait(o), podReplace()} {
 		step.Hidden = true
 		cmd.AddCommand(step)
@@ -52,7 +52,7 @@ func noSuchHost(err error) bool {
 
 func podPrepare() *cobra.Command {
 	var settings, machine, admin, passwordFile string
-	cmd := &cobra.Command{Use: "prepare DIR", Short: "Write the files that a node starts with", Args: cobra.ExactArgs(1),
+	cmd := &cobra.Command{Use: "prepare DIR", Short: "Write a node's startup files", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if admin != "" {
 				password, err := readPassword(passwordFile, cmd.InOrStdin())
@@ -80,14 +80,14 @@ func podPrepare() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&admin, "admin", "", "the name of the first administrator")
 	f.StringVar(&passwordFile, "admin-password-file", "", "the file with its password")
-	f.StringVar(&machine, "zone-of", "", "the machine whose zone becomes the rack")
-	f.StringVar(&settings, "settings", "", "the TOML file to whose copy the rack is added")
+	f.StringVar(&machine, "zone-of", "", "the Kubernetes node whose zone becomes the rack")
+	f.StringVar(&settings, "settings", "", "the TOML file to copy and add the rack to")
 	return cmd
 }
 
 func podHold(o *options) *cobra.Command {
 	var limit time.Duration
-	cmd := &cobra.Command{Use: "hold", Short: "Wait while a majority depends on this pod's node", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "hold", Short: "Wait until this pod's node can stop without loss of quorum", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			node, err := parseNode(os.Getenv("CHRONIK_NODE_ID"))
 			if err != nil {
@@ -98,12 +98,12 @@ func podHold(o *options) *cobra.Command {
 			cmd.SetContext(ctx)
 			return o.hold(cmd, node)
 		}}
-	cmd.Flags().DurationVar(&limit, "for", time.Minute, "the longest wait")
+	cmd.Flags().DurationVar(&limit, "for", time.Minute, "the maximum time to wait")
 	return cmd
 }
 
-// hold needs two good looks in a row, because the cluster takes a moment to notice a node's end.
-// Kubernetes shows its error as an event, and stops the node in any case.
+// hold needs two consecutive successful checks, because the cluster takes a moment to notice that a node
+// has stopped. Kubernetes shows its error as an event, and stops the node in any case.
 func (o *options) hold(cmd *cobra.Command, node int32) error {
 	answered := time.Now()
 	reason := "the cluster has not answered"
@@ -141,7 +141,7 @@ func (o *options) outOfService(ctx context.Context) bool {
 
 func podAwait(o *options) *cobra.Command {
 	var nodes int32
-	cmd := &cobra.Command{Use: "await", Short: "Wait until all nodes have joined; the Job's deadline bounds that", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "await", Short: "Wait until all nodes have joined, or until the Job's deadline", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for {
 				view, err := o.conclusiveView(cmd)
@@ -164,7 +164,7 @@ func podAwait(o *options) *cobra.Command {
 }
 
 func podReplace() *cobra.Command {
-	return &cobra.Command{Use: "replace NAMESPACE POD=UID...", Short: "Delete pods, so that their StatefulSet makes them anew", Args: cobra.MinimumNArgs(2),
+	return &cobra.Command{Use: "replace NAMESPACE POD=UID...", Short: "Delete pods so that their StatefulSet recreates them", Args: cobra.MinimumNArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			api, err := pod.InCluster()
 			if err != nil {

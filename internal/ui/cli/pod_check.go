@@ -28,7 +28,7 @@ type releaseChange struct {
 func podCheck(o *options) *cobra.Command {
 	var c releaseChange
 	var advice string
-	cmd := &cobra.Command{Use: "check", Short: "Fail if a change of the release would take a majority away", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "check", Short: "Fail if a Helm upgrade would cause loss of quorum", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := c.check(cmd, o); err != nil {
 				// This is one line, because Helm 4 shows a hook's line breaks as \n.
@@ -37,15 +37,15 @@ func podCheck(o *options) *cobra.Command {
 			return nil
 		}}
 	f := cmd.Flags()
-	f.Int32Var(&c.Nodes, "nodes", 0, "the number of nodes afterwards")
+	f.Int32Var(&c.Nodes, "nodes", 0, "the number of nodes after the upgrade")
 	f.BoolVar(&c.Restarts, "restarts", true, "whether the pods are replaced")
-	f.BoolVar(&c.shrinks, "shrinks", false, "there are known to be more pods now")
+	f.BoolVar(&c.shrinks, "shrinks", false, "the upgrade is known to reduce the number of pods")
 	f.Int32SliceVar(&c.claims, "claims", nil, "the new pods whose volumes exist already")
 	f.StringVar(&c.namespace, "namespace", "", "the release's namespace")
 	f.StringVar(&c.set, "set", "", "the name of the StatefulSet")
 	f.StringVar(&c.domain, "domain", "", "the full name of the headless Service")
-	f.StringVar(&c.settings, "settings", "", "the text of chronik.toml afterwards")
-	f.StringVar(&advice, "advice", "", "the text that follows a refusal")
+	f.StringVar(&c.settings, "settings", "", "the contents of chronik.toml after the upgrade")
+	f.StringVar(&advice, "advice", "", "text to append to the error if the check fails")
 	return cmd
 }
 

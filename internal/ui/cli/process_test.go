@@ -192,7 +192,8 @@ func TestClusterUp(t *testing.T) {
 		t.Skip("looks for processes in /proc")
 	}
 	dir, base := t.TempDir(), freePorts(t, 12)
-	args := []string{"cluster", "up", "--http-port", strconv.Itoa(base + 9), "--nodes", "3", "--dir", dir, "--kafka-port", strconv.Itoa(base), "--raft-port", strconv.Itoa(base + 3),
+	args := []string{"cluster", "up", "--http-port", strconv.Itoa(base + 9), "--nodes", "3", "--dir", dir, "--kafka-port",
+		strconv.Itoa(base), "--raft-port", strconv.Itoa(base + 3),
 		"--admin-port", strconv.Itoa(base + 6), "--server-flag=--wal-file-bytes=32MiB", "--server-flag=--wal-max-bytes=64MiB", "--wait", bound.String()}
 	p := run(t, bins.chronik, args...)
 	began := time.Now()
@@ -278,7 +279,8 @@ func TestClusterUpKilledTakesItsServersWithIt(t *testing.T) {
 		t.Skip("only Linux ends a child with its parent")
 	}
 	dir, base := t.TempDir(), freePorts(t, 3)
-	p := run(t, bins.chronik, "cluster", "up", "--nodes", "1", "--dir", dir, "--kafka-port", strconv.Itoa(base), "--raft-port", strconv.Itoa(base+1), "--admin-port", strconv.Itoa(base+2), "--wait", bound.String())
+	p := run(t, bins.chronik, "cluster", "up", "--nodes", "1", "--dir", dir, "--kafka-port", strconv.Itoa(base), "--raft-port",
+		strconv.Itoa(base+1), "--admin-port", strconv.Itoa(base+2), "--wait", bound.String())
 	p.line()
 	if err := p.cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
@@ -295,7 +297,8 @@ func TestClusterUpKilledTakesItsServersWithIt(t *testing.T) {
 func TestClusterUpRefusals(t *testing.T) {
 	long.TestOrRace(t)
 	for _, n := range []string{"0", "10", "x"} {
-		if code, _, stderr := run(t, bins.chronik, "cluster", "up", "--nodes", n, "--dir", t.TempDir()).code(); code == 0 || !strings.Contains(stderr, "--nodes") {
+		if code, _, stderr := run(t, bins.chronik, "cluster", "up", "--nodes", n, "--dir", t.TempDir()).code(); code == 0 ||
+			!strings.Contains(stderr, "--nodes") {
 			t.Errorf("--nodes %s: %d %q", n, code, stderr)
 		}
 	}
@@ -353,7 +356,8 @@ func TestServerReadyLineAndSignals(t *testing.T) {
 	for _, sig := range []os.Signal{syscall.SIGTERM, os.Interrupt} {
 		dir := filepath.Join(t.TempDir(), "data")
 		p := run(t, bins.server, "--kafka-addr", "127.0.0.1:0", "--admin-addr", "", "--data-dir", dir)
-		if line := p.line(); !regexp.MustCompile(`^chronik ready: kafka 127\.0\.0\.1:[1-9]\d*, data ` + regexp.QuoteMeta(dir) + `, node 1\n$`).MatchString(line) {
+		if line := p.line(); !regexp.MustCompile(`^chronik ready: kafka 127\.0\.0\.1:[1-9]\d*, data ` + regexp.QuoteMeta(dir) +
+			`, node 1\n$`).MatchString(line) {
 			t.Errorf("ready line %q", line)
 		}
 		began := time.Now()
@@ -395,15 +399,18 @@ func TestServerExitCodes(t *testing.T) {
 		code int
 		want []string
 	}{
-		"help":            {[]string{"--help"}, 0, []string{"--data-dir"}},
-		"unknown flag":    {[]string{"--nope"}, 2, []string{"--nope", "--help"}},
-		"argument":        {[]string{"start"}, 2, []string{`"start"`}},
-		"bad peers":       {[]string{"--node-id", "1", "--peers", "x", "--raft-addr", "127.0.0.1:0"}, 2, []string{"--peers", "id@host:port"}},
-		"duplicate id":    {[]string{"--node-id", "1", "--raft-addr", "h:1", "--peers", "2@a:1,2@b:1"}, 2, []string{"node id 2 is listed twice"}},
-		"many problems":   {[]string{"--peers", "1@a:1", "--num-partitions", "0", "--idle-timeout", "soon"}, 2, []string{"--node-id", "--raft-addr", "--num-partitions", "--idle-timeout"}},
-		"missing file":    {[]string{"--config", filepath.Join(foreign, "none.toml")}, 2, []string{"--config", "none.toml"}},
-		"kafka port":      {[]string{"--kafka-addr", taken.Addr().String(), "--admin-addr", "", "--data-dir", filepath.Join(t.TempDir(), "d")}, 1, []string{"--kafka-addr", taken.Addr().String()}},
-		"admin port":      {[]string{"--kafka-addr", "127.0.0.1:0", "--admin-addr", taken.Addr().String(), "--data-dir", filepath.Join(t.TempDir(), "d")}, 1, []string{"--admin-addr"}},
+		"help":         {[]string{"--help"}, 0, []string{"--data-dir"}},
+		"unknown flag": {[]string{"--nope"}, 2, []string{"--nope", "--help"}},
+		"argument":     {[]string{"start"}, 2, []string{`"start"`}},
+		"bad peers":    {[]string{"--node-id", "1", "--peers", "x", "--raft-addr", "127.0.0.1:0"}, 2, []string{"--peers", "id@host:port"}},
+		"duplicate id": {[]string{"--node-id", "1", "--raft-addr", "h:1", "--peers", "2@a:1,2@b:1"}, 2, []string{"node id 2 is listed twice"}},
+		"many problems": {[]string{"--peers", "1@a:1", "--num-partitions", "0", "--idle-timeout", "soon"}, 2,
+			[]string{"--node-id", "--raft-addr", "--num-partitions", "--idle-timeout"}},
+		"missing file": {[]string{"--config", filepath.Join(foreign, "none.toml")}, 2, []string{"--config", "none.toml"}},
+		"kafka port": {[]string{"--kafka-addr", taken.Addr().String(), "--admin-addr", "", "--data-dir",
+			filepath.Join(t.TempDir(), "d")}, 1, []string{"--kafka-addr", taken.Addr().String()}},
+		"admin port": {[]string{"--kafka-addr", "127.0.0.1:0", "--admin-addr", taken.Addr().String(), "--data-dir",
+			filepath.Join(t.TempDir(), "d")}, 1, []string{"--admin-addr"}},
 		"foreign dir":     {alone(foreign), 1, []string{"photo.jpg", "--data-dir"}},
 		"dir is a file":   {alone(filepath.Join(file, "data")), 1, []string{"--data-dir"}},
 		"a newer format":  {alone(newer), 1, []string{"newer format", "format 99"}},

@@ -58,11 +58,16 @@ func (p *producing) lacks(partition int32) bool {
 
 func produceCommand() *cobra.Command {
 	p := &producing{options: &options{}}
-	cmd := connected(&cobra.Command{Use: "produce TOPIC", Short: "Write records from standard input or files", Args: cobra.ExactArgs(1),
-		Long: "Write records. Each line of standard input, or of the files in --file, is a record; with --whole each file is one record. The command ends when the input has ended and every record is acknowledged.\n\n" +
-			"With --input json the input is the output of chronik consume -o json or kcat -J, and the records get their keys, values, headers and times back.\n\n" +
-			"With --input objects the input is JSON lines or a JSON array, and each object becomes a value. --key-column and --time-column imply it unless --input csv is given.\n\n" +
-			"With --input csv the input is a table with a row that names the columns. Each further row becomes a JSON object with the text of its cells. Commas, semicolons, tabs and | are recognised between cells.",
+	cmd := connected(&cobra.Command{Use: "produce TOPIC", Short: "Produce records from standard input or files", Args: cobra.ExactArgs(1),
+		Long: "Produce records to a topic. Each line of standard input, or of the files in --file, is a record; with " +
+			"--whole each file is one record. The command exits when the input has ended and every record is " +
+			"acknowledged.\n\n" +
+			"With --input json the input is the output of chronik consume -o json or kcat -J, and keys, values, headers " +
+			"and timestamps are preserved.\n\n" +
+			"With --input objects the input is JSON lines or a JSON array, and each object becomes a value. --key-column " +
+			"and --time-column imply it unless --input csv is given.\n\n" +
+			"With --input csv the input is a table with a header row. Each further row becomes a JSON object with the " +
+			"text of its cells. Commas, semicolons, tabs and | are detected as delimiters.",
 		Example: "  chronik produce orders --input csv -f orders.csv --key-column id --preview\n" +
 			"  seq 1 100 | chronik produce numbers -z zstd\n" +
 			"  printf 'ann\\t1\\nbob\\t2\\n' | chronik produce users -K '\\t'\n" +
@@ -80,27 +85,31 @@ func produceCommand() *cobra.Command {
 	f.StringVarP(&p.compression, "compression", "z", "none", "compression: none, gzip, snappy, lz4 or zstd")
 	f.StringArrayVarP(&p.in.Files, "file", "f", nil, "read this file instead of standard input; may be repeated")
 	f.BoolVar(&p.in.Whole, "whole", false, "each file is one record")
-	f.StringVarP(&p.in.Format, "input", "i", importer.Lines, "the format of the input: lines, csv, objects (JSON lines or an array), or json as chronik consume -o json or kcat -J prints it")
-	f.StringSliceVar(&p.in.Columns, "columns", nil, "with --input csv, the names of the columns, separated by commas, if no row of the table has them")
-	f.StringVar(&p.in.CellSeparator, "cell-separator", "", `with --input csv, the character between cells, if it is not recognised; \t is a tab`)
-	f.StringVar(&p.in.KeyColumn, "key-column", "", "the column of a table, or the field of JSON objects, that has the key")
+	f.StringVarP(&p.in.Format, "input", "i", importer.Lines, "the format of the input: lines, csv, objects (JSON "+
+		"lines or an array), or json as chronik consume -o json or kcat -J prints it")
+	f.StringSliceVar(&p.in.Columns, "columns", nil, "with --input csv, comma-separated column names for a file without a header row")
+	f.StringVar(&p.in.CellSeparator, "cell-separator", "", `with --input csv, the delimiter, if it is not detected; \t is a tab`)
+	f.StringVar(&p.in.KeyColumn, "key-column", "", "the CSV column or JSON field to use as the key")
 	f.StringVar(&p.time, "time", "", "the timestamp of every record, which schedules it for share groups with a delivery delay: "+recordTimeHelp)
-	f.StringVar(&p.in.TimeColumn, "time-column", "", "the column or field that has the time")
-	f.StringVar(&p.in.TimeFormat, "time-format", "", "the form of these times, if it is not recognised: "+importer.TimeFormatHelp)
-	f.IntVar(&p.in.HeaderLine, "header-line", 0, "with --input csv, the line that has the names of the columns; those above it are left out")
-	f.BoolVar(&p.in.Trim, "trim", false, "with --input csv, leave out spaces around cells")
-	f.StringVar(&p.in.Encoding, "encoding", importer.Auto, "the encoding of the text, such as utf-16le, windows-1250 or shift_jis; auto chooses utf-8 or windows-1252 for tables and objects, and leaves lines as they are")
-	f.BoolVar(&p.in.CRLF, "crlf", false, "a carriage return before a newline belongs to the end of the line, not to the record")
-	f.BoolVar(&p.in.SkipBlank, "skip-blank", false, "leave out blank lines")
-	f.IntVar(&p.in.Skip, "skip", 0, "leave out so many records at the beginning of the input, which an earlier attempt has written")
+	f.StringVar(&p.in.TimeColumn, "time-column", "", "the CSV column or JSON field to use as the timestamp")
+	f.StringVar(&p.in.TimeFormat, "time-format", "", "the format of --time-column, if it is not detected: "+importer.TimeFormatHelp)
+	f.IntVar(&p.in.HeaderLine, "header-line", 0, "with --input csv, the line number of the header row; earlier lines are skipped")
+	f.BoolVar(&p.in.Trim, "trim", false, "with --input csv, strip spaces around cells")
+	f.StringVar(&p.in.Encoding, "encoding", importer.Auto, "the encoding of the text, such as utf-16le, windows-1250 "+
+		"or shift_jis; auto chooses utf-8 or windows-1252 for tables and objects, and leaves lines as they are")
+	f.BoolVar(&p.in.CRLF, "crlf", false, "treat CRLF as the line ending, so that the carriage return is not part of the record")
+	f.BoolVar(&p.in.SkipBlank, "skip-blank", false, "skip blank lines")
+	f.IntVar(&p.in.Skip, "skip", 0, "skip this many input records, to resume an interrupted run")
 	f.BoolVar(&p.preview, "preview", false, "print the first five records, and write nothing")
 	f.BoolVar(&p.keepPartitions, "keep-partitions", false, "with --input json, write each record to the partition that it came from")
-	f.BoolVarP(&p.in.Null, "null", "Z", false, "an empty value is null: a tombstone, which deletes its key from a compacted topic. An empty key is null too")
-	f.BoolVar(&p.in.Raw, "raw", false, "keep a byte-order mark, and take the bytes of UTF-16 as they are")
+	f.BoolVarP(&p.in.Null, "null", "Z", false,
+		"produce empty keys and values as null; a null value is a tombstone, which deletes its key from a compacted topic")
+	f.BoolVar(&p.in.Raw, "raw", false, "keep a byte-order mark, and do not convert UTF-16")
 	p.schemas.flags(cmd, p.options)
 	_ = cmd.RegisterFlagCompletionFunc("compression", cobra.FixedCompletions(slices.Sorted(maps.Keys(codecs)), cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("encoding", cobra.FixedCompletions(importer.Encodings, cobra.ShellCompDirectiveNoFileComp))
-	_ = cmd.RegisterFlagCompletionFunc("input", cobra.FixedCompletions([]string{importer.Lines, importer.CSV, importer.Objects, importer.JSON}, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("input", cobra.FixedCompletions([]string{importer.Lines, importer.CSV, importer.Objects,
+		importer.JSON}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
 
@@ -243,7 +252,8 @@ func (p *producing) accepted(cmd *cobra.Command) (takes accepted, err error) {
 	}
 	policy := config.SplitList(configs["cleanup.policy"])
 	takes.keysOnly = slices.Contains(policy, "compact")
-	if ms, err := strconv.ParseInt(configs["retention.ms"], 10, 64); err == nil && ms > 0 && slices.Contains(policy, "delete") && configs["message.timestamp.type"] == "CreateTime" {
+	if ms, err := strconv.ParseInt(configs["retention.ms"], 10, 64); err == nil && ms > 0 &&
+		slices.Contains(policy, "delete") && configs["message.timestamp.type"] == "CreateTime" {
 		takes.keeps = config.Milliseconds(ms)
 	}
 	takes.batchBytes = int32(min(limit, importer.MaxRecord))
@@ -306,7 +316,8 @@ func (w *writer) send(ctx context.Context, r *kgo.Record) error {
 		r.Timestamp = w.p.timestamp(time.Now())
 	}
 	if w.takes.keeps > 0 && !r.Timestamp.IsZero() && time.Since(r.Timestamp) > w.takes.keeps {
-		w.s.note(fmt.Sprintf("some records are older than %s keeps them, and will be deleted soon: chronik topic alter %s --set retention.ms=-1 keeps them", w.p.topic, w.p.topic))
+		w.s.note(fmt.Sprintf("some records are older than the retention of %s, and will be deleted soon: chronik topic "+
+			"alter %s --set retention.ms=-1 keeps them", w.p.topic, w.p.topic))
 	}
 	if w.takes.keysOnly && r.Key == nil {
 		return fmt.Errorf("record %d has no key, and %s is compacted, which keeps the latest record of each key: %s", w.sent, w.p.topic, keyHelp)
@@ -404,10 +415,10 @@ func (w *writer) show(r *kgo.Record) error {
 
 const keyHelp = "give all records one with --key, or each its own with --key-separator or --key-column"
 
-const schemaHelp = "a topic that demands a schema needs --subject TOPIC-value or --key-subject TOPIC-key, " +
-	"unless chronik topic describe shows another subject.name.strategy"
+const schemaHelp = "a topic with schema validation needs --subject TOPIC-value or --key-subject TOPIC-key, unless " +
+	"chronik topic describe shows another subject.name.strategy"
 
-// explain adds a remedy to the errors of a producer that have a common cause.
+// explain adds a suggested action to producer errors that have a common cause.
 func (w *writer) explain(r *kgo.Record, err error) error {
 	switch {
 	case errors.Is(err, kerr.InvalidRecord) && r.Key == nil:

@@ -43,13 +43,13 @@ func (p *progress) howFar() string {
 	}
 	text := "the first record of the input was not acknowledged, so begin again without --skip"
 	if p.first > 0 {
-		text = fmt.Sprintf("the first %d records of the input are written, and --skip %d goes on behind them", p.first, p.first)
+		text = fmt.Sprintf("the first %d records of the input are written, and --skip %d resumes after them", p.first, p.first)
 	}
 	if n := len(p.beyond); n > 0 {
-		text += fmt.Sprintf(". Of the others %d are written too, and will be there twice", n)
+		text += fmt.Sprintf(". Of the others %d are written too, and will be duplicated", n)
 	}
 	if p.open > 0 {
-		text += fmt.Sprintf(". %d were not acknowledged: those whose answer was lost may be there twice", p.open)
+		text += fmt.Sprintf(". %d were not acknowledged: those whose response was lost may be duplicated", p.open)
 	}
 	return text
 }

@@ -32,7 +32,7 @@ func TestProgressNamesRecordsThatMayBeWritten(t *testing.T) {
 				p.written(n)
 			}
 		}
-		if got := p.howFar(); strings.Contains(got, "may be there twice") != (acknowledged < 3) {
+		if got := p.howFar(); strings.Contains(got, "may be duplicated") != (acknowledged < 3) {
 			t.Errorf("%d of 3 are acknowledged: %q", acknowledged, got)
 		}
 	}

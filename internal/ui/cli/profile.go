@@ -16,8 +16,9 @@ import (
 // profileVariable is the environment variable that chooses a profile for one shell.
 const profileVariable = "CHRONIK_PROFILE"
 
-// useProfile fills the options that no flag has set from a profile, if one applies. A command that
-// names brokers gets a profile only by --profile, so that no login goes to another cluster unasked.
+// useProfile fills the options that no flag has set from a profile, if one applies. A command that names
+// brokers gets a profile only by --profile, so that credentials are never sent to another cluster by
+// accident.
 func (o *options) useProfile(cmd *cobra.Command) error {
 	f, name := cmd.Flags(), o.profile
 	if name == "" && !f.Changed("brokers") {
@@ -36,12 +37,14 @@ func (o *options) useProfile(cmd *cobra.Command) error {
 		if registry, _ := f.GetString("registry"); registry != "" && registry != p.Registry {
 			if cmd.HasParent() && cmd.Parent().Name() == "schema" { // the registry is all that they talk to
 				if !f.Changed("registry") && os.Getenv(profileVariable) != "" {
-					return fmt.Errorf("%s and %s name different registries: unset one, or give --profile %s or --registry", profileVariable, registryVariable, name)
+					return fmt.Errorf("%s and %s name different registries: unset one, or give --profile %s or --registry",
+						profileVariable, registryVariable, name)
 				}
 				return nil
 			}
 			if f.Changed("registry") {
-				return fmt.Errorf("--registry is not that of the profile %s: give --profile %[1]s to use its login there, or name the cluster with --brokers", name)
+				return fmt.Errorf("--registry is not that of the profile %s: give --profile %[1]s to use its "+
+					"credentials there, or name the cluster with --brokers", name)
 			}
 		}
 		if brokers := os.Getenv(BrokersVariable); brokers != "" && brokers != p.Brokers {
@@ -72,7 +75,7 @@ func profileNames(*cobra.Command, []string, string) ([]cobra.Completion, cobra.S
 }
 
 func profileCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "profile", Short: "Keep the addresses and logins of clusters under names"}
+	cmd := &cobra.Command{Use: "profile", Short: "Manage connection profiles: named cluster addresses and credentials"}
 	cmd.AddCommand(profileSet(), profileList(), profileUse(),
 		&cobra.Command{Use: "delete NAME", Short: "Delete a profile", Args: cobra.ExactArgs(1), ValidArgsFunction: profileNames,
 			RunE: func(_ *cobra.Command, args []string) error { return profile.Delete(args[0]) }})
@@ -81,24 +84,24 @@ func profileCommand() *cobra.Command {
 
 func profileUse() *cobra.Command {
 	var none bool
-	cmd := &cobra.Command{Use: "use {NAME | --none}", Short: "Choose the profile for commands that name no cluster", Args: cobra.MaximumNArgs(1), ValidArgsFunction: profileNames,
+	cmd := &cobra.Command{Use: "use {NAME | --none}", Short: "Set the default profile", Args: cobra.MaximumNArgs(1), ValidArgsFunction: profileNames,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if none == (len(args) == 1) {
 				return errors.New("give either the name of a profile or --none")
 			}
 			for _, variable := range []string{profileVariable, BrokersVariable} {
 				if os.Getenv(variable) != "" {
-					fmt.Fprintf(cmd.ErrOrStderr(), "note: %s is set, and goes first in this shell\n", variable)
+					fmt.Fprintf(cmd.ErrOrStderr(), "note: %s is set, and takes precedence in this shell\n", variable)
 				}
 			}
 			return profile.Use(strings.Join(args, ""))
 		}}
-	cmd.Flags().BoolVar(&none, "none", false, "use no profile")
+	cmd.Flags().BoolVar(&none, "none", false, "clear the default profile")
 	return cmd
 }
 
 func profileSet() *cobra.Command {
-	cmd := &cobra.Command{Use: "set NAME", Short: "Create a profile, or change the given parts of one", Args: cobra.ExactArgs(1), ValidArgsFunction: profileNames,
+	cmd := &cobra.Command{Use: "set NAME", Short: "Create or update a profile", Args: cobra.ExactArgs(1), ValidArgsFunction: profileNames,
 		Example: "  chronik profile set prod -b h1:9092,h2:9092 --certs-dir certs --user ann --password-file ann.txt\n  chronik topic list --profile prod",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p, err := profile.Load(args[0])
@@ -129,8 +132,9 @@ func profileSet() *cobra.Command {
 	f := cmd.Flags()
 	f.StringP("brokers", "b", "", "bootstrap servers, host:port separated by commas")
 	f.String("certs-dir", "", "connect with TLS: the directory of ca.crt, client.crt and client.key")
-	f.String("user", "", "log in as this user")
-	f.String("password-file", "", "a file whose first line is the password; - reads it from standard input, and keeps it in the profile")
+	f.String("user", "", "the SASL user name")
+	f.String("password-file", "", "a file whose first line is the password; - reads it from standard input, and stores "+
+		"it in the profile")
 	f.String("registry", "", "the schema registry's URLs, separated by commas")
 	return cmd
 }

@@ -37,7 +37,8 @@ func twoRegistries(t *testing.T) (prod, other *emptyRegistry) {
 		t.Setenv(variable, "")
 	}
 	t.Setenv(profile.DirVariable, t.TempDir())
-	if err := cmp.Or(profile.Save("prod", profile.Profile{Brokers: prod.addr, Registry: prod.addr, User: "ann", Password: "sesame"}), profile.Use("prod")); err != nil {
+	if err := cmp.Or(profile.Save("prod", profile.Profile{Brokers: prod.addr, Registry: prod.addr, User: "ann",
+		Password: "sesame"}), profile.Use("prod")); err != nil {
 		t.Fatal(err)
 	}
 	return prod, other

@@ -13,9 +13,10 @@ import (
 
 func quotaCommand() *cobra.Command {
 	o := &options{}
-	cmd := connected(&cobra.Command{Use: "quota", Short: "Limit the clients' use of each node",
-		Long: "Limit the clients' use of each node. WHO is user:NAME, client:ID, both with a comma between them, or ip:ADDRESS. " +
-			"A name of * stands for everyone without a quota of their own, and each of them may have that much."}, o)
+	cmd := connected(&cobra.Command{Use: "quota", Short: "Manage client quotas",
+		Long: "Manage client quotas, which apply per node. WHO is user:NAME, client:ID, both separated by a comma, or " +
+			"ip:ADDRESS. The name * sets the default quota, which applies separately to everyone without a quota of " +
+			"their own."}, o)
 	cmd.AddCommand(quotaList(o), quotaSet(o))
 	return cmd
 }
@@ -77,7 +78,7 @@ func parseQuota(s *session, text string) (key string, value *float64, err error)
 		for _, k := range client.QuotaKinds {
 			names = append(names, k.Name)
 		}
-		return "", nil, fmt.Errorf("%q is no quota: write NAME=VALUE, where NAME is one of %s", text, strings.Join(names, ", "))
+		return "", nil, fmt.Errorf("%q is not a quota: write NAME=VALUE, where NAME is one of %s", text, strings.Join(names, ", "))
 	}
 	k := client.QuotaKinds[i]
 	if typed == "none" {

@@ -35,8 +35,8 @@ func reason(err error) string {
 	return err.Error()
 }
 
-// reach waits until a broker answers. It tries again while connections fail in a way that passes
-// when a cluster has started, until ctx ends.
+// reach waits until a broker responds or ctx ends. It retries connection errors that are expected while a
+// cluster starts.
 func (o *options) reach(ctx context.Context, cl *kgo.Client, d *dialer, errs io.Writer) error {
 	for began, said := time.Now(), false; ; {
 		err := ping(ctx, cl)
@@ -81,17 +81,18 @@ func passes(err error) bool {
 	return errors.As(err, &op) && op.Op == "dial" || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF) || kerr.IsRetriable(err)
 }
 
-// explain returns the cause and the remedy after an attempt to reach the cluster has failed for
-// good.
+// explain returns the cause and a suggested action after the last attempt to reach the cluster has failed.
 func (o *options) explain(err error, d *dialer) error {
 	if errors.Is(err, kerr.UnsupportedSaslMechanism) {
 		return err // logIn tries the next one.
 	}
 	if errors.Is(err, kerr.SaslAuthenticationFailed) {
-		return fmt.Errorf("%s refuses the user %q: is there such a user, and is the password in %s the right one?", o.brokers, o.user, o.secret)
+		return fmt.Errorf("authentication failed: %s refuses the user %q. Check that the user exists, and that the "+
+			"password in %s is correct", o.brokers, o.user, o.secret)
 	}
 	if _, closed := errors.AsType[*kgo.ErrFirstReadEOF](err); closed {
-		return fmt.Errorf("%s closes the connection without an answer: it wants TLS (--certs-dir) or a login (--user and --password-file), or it has no TLS and --certs-dir is set", o.brokers)
+		return fmt.Errorf("%s closes the connection without a response: it requires TLS (--certs-dir) or SASL "+
+			"authentication (--user and --password-file), or it has no TLS and --certs-dir is set", o.brokers)
 	}
 	why := d.String()
 	if why == "" && !errors.Is(err, context.DeadlineExceeded) {
@@ -111,5 +112,6 @@ func (o *options) unreachable(why string) error {
 	if why != "" {
 		why = " (" + why + ")"
 	}
-	return fmt.Errorf("no answer from %s within %v%s: is a server running there? Set its address with --brokers or %s, or wait longer with --timeout", o.brokers, o.timeout, why, BrokersVariable)
+	return fmt.Errorf("no answer from %s within %v%s: is a server running there? Set its address with --brokers or "+
+		"%s, or wait longer with --timeout", o.brokers, o.timeout, why, BrokersVariable)
 }

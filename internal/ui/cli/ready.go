@@ -26,7 +26,7 @@ func readyCommand() *cobra.Command {
 	timeout := 5 * time.Second
 	cmd := &cobra.Command{
 		Use:   "ready",
-		Short: "Exit with 0 if a node serves clients; otherwise print the reason, and exit with 1",
+		Short: "Check node readiness: exit with 0 if it serves clients, or print the reason and exit with 1",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
@@ -35,7 +35,7 @@ func readyCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&addr, "admin-addr", addr, "the node's admin address; CHRONIK_ADMIN_ADDR sets the default")
-	config.DurationVar(cmd.Flags(), &timeout, "timeout", timeout, "how long to wait for the node's answer")
+	config.DurationVar(cmd.Flags(), &timeout, "timeout", timeout, "how long to wait for the node's response")
 	return cmd
 }
 

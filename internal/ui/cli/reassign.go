@@ -20,8 +20,9 @@ import (
 
 func reassignCommand() *cobra.Command {
 	o := &options{}
-	cmd := connected(&cobra.Command{Use: "reassign", Short: "Move partitions between nodes",
-		Long: "Move partitions between nodes. plan prints a plan, start carries it out, status shows the progress, throttle limits the traffic, and cancel moves the partitions back."}, o)
+	cmd := connected(&cobra.Command{Use: "reassign", Short: "Reassign partition replicas between nodes",
+		Long: "Reassign partition replicas between nodes. plan generates a plan, start executes it, status shows " +
+			"progress, throttle limits replication traffic, and cancel restores the original replicas."}, o)
 	cmd.AddCommand(reassignPlan(o), reassignStart(o), reassignStatus(o), reassignThrottle(o), reassignCancel(o))
 	return cmd
 }
@@ -42,8 +43,10 @@ type planElement struct {
 func reassignPlan(o *options) *cobra.Command {
 	var brokers []int32
 	var replication int
-	cmd := &cobra.Command{Use: "plan TOPIC... [--to 1,2,3]", Short: "Print a plan that spreads topics evenly over nodes", Args: cobra.MinimumNArgs(1),
-		Long: "Print a plan (JSON) that spreads the partitions of topics evenly over nodes. It moves as few replicas as possible.",
+	cmd := &cobra.Command{Use: "plan TOPIC... [--to 1,2,3]",
+		Short: "Generate a reassignment plan that spreads topics evenly over nodes", Args: cobra.MinimumNArgs(1),
+		Long: "Generate a reassignment plan (JSON) that spreads the partitions of topics evenly over nodes. It moves " +
+			"as few replicas as possible.",
 		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
 			topics, err := s.Admin.ListTopicsWithInternal(ctx, names...)
 			if err != nil {
@@ -83,13 +86,13 @@ func reassignPlan(o *options) *cobra.Command {
 			return e.Encode(p)
 		})}
 	cmd.Flags().Int32SliceVar(&brokers, "to", nil, "the nodes to use; default: all")
-	cmd.Flags().IntVarP(&replication, "replication-factor", "r", 0, "the number of replicas that each partition should have; default: no change")
+	cmd.Flags().IntVarP(&replication, "replication-factor", "r", 0, "the target replication factor; default: no change")
 	return cmd
 }
 
-// keepTargets gives the partitions in parts the replicas that they have once their moves have
-// ended. Behind one address all seem to have one replica, on the only node. It fails there unless
-// the cluster has listed all their replicas, and the nodes to use were named.
+// keepTargets sets the replicas of the partitions in parts to their reassignment targets. In
+// single-endpoint mode every partition appears to have one replica on a single node. It then fails unless
+// the cluster has listed all replicas and the user has named the target nodes.
 func (s *session) keepTargets(ctx context.Context, parts []kadm.PartitionDetail, named bool) error {
 	var set kadm.TopicsSet
 	for _, p := range parts {
@@ -111,8 +114,8 @@ func (s *session) keepTargets(ctx context.Context, parts []kadm.PartitionDetail,
 		return nil
 	}
 	if err := refuseOneAddress(ctx, s.Cluster); errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		fmt.Fprintln(s.errs, "you may not describe the cluster: if its one node stands for several (one-address mode), "+
-			"this plan leaves each partition one replica; give --to and --replication-factor then")
+		fmt.Fprintln(s.errs, "you may not describe the cluster: if its one node stands for several (single-endpoint "+
+			"mode), this plan leaves each partition one replica; give --to and --replication-factor then")
 	} else if err != nil {
 		return fmt.Errorf("give %s, because %w", missing, err)
 	}
@@ -137,7 +140,8 @@ func spread(parts []kadm.PartitionDetail, brokers []int32, replication int) (pla
 			n = len(p.Replicas)
 		}
 		if n > len(brokers) {
-			return plan{}, fmt.Errorf("%s-%d: %d replicas need as many nodes, and there are %d: name more nodes (--to), or a lower --replication-factor", p.Topic, p.Partition, n, len(brokers))
+			return plan{}, fmt.Errorf("%s-%d: %d replicas need as many nodes, and there are %d: name more nodes "+
+				"(--to), or a lower --replication-factor", p.Topic, p.Partition, n, len(brokers))
 		}
 		e := planElement{Topic: p.Topic, Partition: p.Partition, Replicas: []int32{}}
 		for _, r := range p.Replicas {
@@ -219,7 +223,7 @@ func reassignStart(o *options) *cobra.Command {
 	var replicas []int32
 	var throttle string
 	var wait bool
-	cmd := &cobra.Command{Use: "start (--plan FILE | --topic T --partition P --replicas 1,2,3)", Short: "Start moving partitions", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "start (--plan FILE | --topic T --partition P --replicas 1,2,3)", Short: "Start a partition reassignment", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			p, err := readPlan(file, cmd.InOrStdin(), topic, partition, replicas)
 			if err != nil {
@@ -264,18 +268,22 @@ func reassignStart(o *options) *cobra.Command {
 				return err
 			}
 			if len(others) > 0 {
-				fmt.Fprintf(s.errs, "%d other partitions are still moving, so the throttle stays; remove it with: chronik reassign throttle none\n", len(others))
+				fmt.Fprintf(s.errs,
+					"%d other partitions are still moving, so the throttle stays; remove it with: chronik reassign "+
+						"throttle none\n", len(others))
 				return nil
 			}
 			return s.unthrottle(ctx)
 		}}
 	f := cmd.Flags()
-	f.StringVar(&file, "plan", "", "a file with a plan, as chronik reassign plan prints it; - reads standard input")
-	f.StringVar(&topic, "topic", "", "the topic to move, without a plan")
-	f.Int32Var(&partition, "partition", 0, "the partition to move, without a plan")
-	f.Int32SliceVar(&replicas, "replicas", nil, "the nodes that should hold the partition, the preferred leader first")
-	f.BoolVar(&wait, "wait", false, "wait until all partitions have moved, and show the progress; then remove the throttle, unless other partitions are moving")
-	f.StringVar(&throttle, "throttle", "", "the most bytes a second that each node sends and receives for the move, for example 10MiB")
+	f.StringVar(&file, "plan", "", "a plan file from chronik reassign plan; - reads standard input")
+	f.StringVar(&topic, "topic", "", "the topic to reassign, instead of --plan")
+	f.Int32Var(&partition, "partition", 0, "the partition to reassign, instead of --plan")
+	f.Int32SliceVar(&replicas, "replicas", nil, "the target replicas as node ids, with the preferred leader first")
+	f.BoolVar(&wait, "wait", false, "wait for completion, showing progress; then remove the throttle, unless other "+
+		"reassignments are in progress")
+	f.StringVar(&throttle, "throttle", "", "limit each node's reassignment traffic, in and out, to this many bytes per "+
+		"second, for example 10MiB")
 	cmd.MarkFlagsMutuallyExclusive("plan", "topic")
 	cmd.MarkFlagsOneRequired("plan", "topic")
 	cmd.MarkFlagsRequiredTogether("topic", "replicas")
@@ -338,7 +346,7 @@ func (s *session) moves(ctx context.Context, p plan) ([]client.Move, error) {
 }
 
 func reassignStatus(o *options) *cobra.Command {
-	return &cobra.Command{Use: "status", Short: "Show the partitions that are moving, and their progress", Args: cobra.NoArgs,
+	return &cobra.Command{Use: "status", Short: "Show reassignments in progress", Args: cobra.NoArgs,
 		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
 			rows, err := s.Moving(ctx, nil)
 			if err != nil {
@@ -350,7 +358,8 @@ func reassignStatus(o *options) *cobra.Command {
 			return s.print(rows, func() {
 				var lines [][]string
 				for _, r := range rows {
-					lines = append(lines, []string{r.Topic, fmt.Sprint(r.Partition), client.List(r.Replicas), client.List(r.Adding), client.List(r.Removing), r.Progress()})
+					lines = append(lines, []string{r.Topic, fmt.Sprint(r.Partition), client.List(r.Replicas),
+						client.List(r.Adding), client.List(r.Removing), r.Progress()})
 				}
 				s.table("TOPIC PARTITION REPLICAS ADDING REMOVING COPIED", lines)
 			})
@@ -393,7 +402,7 @@ func (s *session) awaitReassigned(ctx context.Context, set kadm.TopicsSet) error
 
 func reassignCancel(o *options) *cobra.Command {
 	var topics []string
-	cmd := &cobra.Command{Use: "cancel", Short: "Stop moving partitions, and return them to their former nodes", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "cancel", Short: "Cancel reassignments and restore the original replicas", Args: cobra.NoArgs,
 		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
 			rows, err := s.Moving(ctx, nil)
 			if err != nil {
@@ -417,7 +426,7 @@ func reassignCancel(o *options) *cobra.Command {
 			fmt.Fprintf(s.errs, "%d reassignments cancelled\n", n)
 			return nil
 		})}
-	cmd.Flags().StringSliceVarP(&topics, "topic", "t", nil, "only these topics; default: every partition that is moving")
+	cmd.Flags().StringSliceVarP(&topics, "topic", "t", nil, "only these topics; default: all reassignments in progress")
 	return cmd
 }
 

@@ -174,7 +174,8 @@ func (c stillCluster) serve(conn net.Conn) {
 		metadata.Brokers = append(metadata.Brokers, kmsg.MetadataResponseBroker{NodeID: id, Host: "127.0.0.1", Port: port})
 		cluster.Brokers = append(cluster.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: id, Host: "127.0.0.1", Port: port})
 	}
-	quorum := &kmsg.DescribeQuorumResponse{ErrorCode: c.denial, Topics: []kmsg.DescribeQuorumResponseTopic{{Partitions: []kmsg.DescribeQuorumResponseTopicPartition{c.quorum}}}}
+	quorum := &kmsg.DescribeQuorumResponse{ErrorCode: c.denial,
+		Topics: []kmsg.DescribeQuorumResponseTopic{{Partitions: []kmsg.DescribeQuorumResponseTopicPartition{c.quorum}}}}
 	versions := &kmsg.ApiVersionsResponse{}
 	elections := &kmsg.ElectLeadersResponse{}
 	elections.UnknownTags.Set(uncleanTag, []byte("{}"))

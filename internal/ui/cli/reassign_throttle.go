@@ -12,9 +12,9 @@ import (
 )
 
 func reassignThrottle(o *options) *cobra.Command {
-	return &cobra.Command{Use: "throttle RATE|none", Short: "Limit the traffic of moving partitions, or remove the limit", Args: cobra.ExactArgs(1),
-		Long: "Limit how many bytes a second each node sends and receives for moving partitions, for example 500000, 10MiB or 1GiB. This takes effect " +
-			"at once. none removes every throttle on replication in the cluster.",
+	return &cobra.Command{Use: "throttle RATE|none", Short: "Set or remove the replication throttle for reassignments", Args: cobra.ExactArgs(1),
+		Long: "Limit the bytes per second that each node sends and receives for reassignments, for example 500000, " +
+			"10MiB or 1GiB. The limit takes effect immediately. none removes all replication throttles in the cluster.",
 		Example: "  chronik reassign throttle 20MiB\n  chronik reassign throttle none",
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
 			if args[0] == "none" {

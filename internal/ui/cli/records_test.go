@@ -60,10 +60,11 @@ func TestFormatsAreKcats(t *testing.T) {
 func TestRecordsSurviveJSON(t *testing.T) {
 	at := time.UnixMilli(1797910386591)
 	for name, r := range map[string]*kgo.Record{
-		"text":        {Key: []byte("k"), Value: []byte("a \"b\" <c> \u2028 \x00 ä\r\n"), Timestamp: at},
-		"tombstone":   {Key: []byte("k"), Timestamp: at},
-		"empty":       {Key: []byte{}, Value: []byte{}, Timestamp: at},
-		"binary":      {Key: []byte{0xff}, Value: []byte("a\xff\x00\xed\xa0\x80"), Timestamp: at, Headers: []kgo.RecordHeader{{Key: "n\xff", Value: []byte{0xfe}}, {Key: "n\ufffd"}, {Key: "", Value: []byte{}}}},
+		"text":      {Key: []byte("k"), Value: []byte("a \"b\" <c> \u2028 \x00 ä\r\n"), Timestamp: at},
+		"tombstone": {Key: []byte("k"), Timestamp: at},
+		"empty":     {Key: []byte{}, Value: []byte{}, Timestamp: at},
+		"binary": {Key: []byte{0xff}, Value: []byte("a\xff\x00\xed\xa0\x80"), Timestamp: at,
+			Headers: []kgo.RecordHeader{{Key: "n\xff", Value: []byte{0xfe}}, {Key: "n\ufffd"}, {Key: "", Value: []byte{}}}},
 		"no time":     {Value: []byte("v"), Timestamp: time.UnixMilli(-1)},
 		"far future":  {Value: []byte("v"), Timestamp: time.UnixMilli(1797910386591000)},
 		"before 1970": {Value: []byte("v"), Timestamp: time.UnixMilli(-99999999999)},
@@ -83,7 +84,8 @@ func TestRecordsSurviveJSON(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		same := sameBytes(got.Key, r.Key) && sameBytes(got.Value, r.Value) && got.Timestamp.UnixMilli() == r.Timestamp.UnixMilli() && len(got.Headers) == len(r.Headers)
+		same := sameBytes(got.Key, r.Key) && sameBytes(got.Value, r.Value) &&
+			got.Timestamp.UnixMilli() == r.Timestamp.UnixMilli() && len(got.Headers) == len(r.Headers)
 		for i := range r.Headers {
 			same = same && got.Headers[i].Key == r.Headers[i].Key && sameBytes(got.Headers[i].Value, r.Headers[i].Value)
 		}

@@ -28,20 +28,21 @@ func recoverCommand() *cobra.Command {
 	var o recoverOptions
 	cmd := &cobra.Command{
 		Use:   "recover DIR",
-		Short: "Continue a cluster that has lost most of its nodes, from a survivor's data directory",
-		Long: "Continue a cluster whose metadata have lost their majority for good. Run it on one stopped survivor, and name all others with --keep. " +
-			"At the node's next start the survivors become the whole cluster, with its id, topics, offsets, groups, users and ACLs. " +
-			"Records that neither a survivor nor the bucket has are lost for good. Without --execute the command only shows its plan.",
+		Short: "Recover a cluster that has lost its quorum, from a surviving node's data directory",
+		Long: "Recover a cluster that has permanently lost its metadata quorum. Run it on one stopped survivor, and " +
+			"list the other survivors with --keep. At the node's next start the survivors become the whole cluster, " +
+			"keeping its id, topics, offsets, groups, users and ACLs. Records that are neither on a survivor nor in " +
+			"object storage are permanently lost. Without --execute the command only shows its plan.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return o.run(config.ExpandHome(args[0]), cmd.OutOrStdout())
 		},
 	}
 	f := cmd.Flags()
-	f.Int32SliceVar(&o.keep, "keep", nil, "the ids of the other survivors, separated by commas; they follow this node by themselves")
-	f.BoolVar(&o.execute, "execute", false, "make the change; otherwise it is only shown")
-	f.BoolVar(&o.cancel, "cancel", false, "take --execute back, as long as the node has not recovered the cluster")
-	f.BoolVar(&o.unfence, "unfence", false, "let a node start again that has stopped because the cluster was recovered without it")
+	f.Int32SliceVar(&o.keep, "keep", nil, "the ids of the other survivors, separated by commas; they follow this node automatically")
+	f.BoolVar(&o.execute, "execute", false, "apply the recovery instead of showing the plan")
+	f.BoolVar(&o.cancel, "cancel", false, "undo --execute, if the node has not yet recovered the cluster")
+	f.BoolVar(&o.unfence, "unfence", false, "unfence a node that stopped because the cluster was recovered without it")
 	cmd.MarkFlagsMutuallyExclusive("cancel", "keep", "unfence")
 	return cmd
 }
@@ -86,7 +87,8 @@ func (o *recoverOptions) run(dir string, out io.Writer) error {
 	if err := plan.Schedule(); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "\nDone. Start the nodes %v with their usual settings. The log of node %d then has the recovered ends, and the open transactions that it aborts.\n"+
+	fmt.Fprintf(out, "\nDone. Start the nodes %v with their usual settings. The log of node %d then has the recovered "+
+		"ends, and the open transactions that it aborts.\n"+
 		"Committed transactions may lack lost records, and groups may be past work whose results are lost.\n"+
 		"Links with mirrors are paused until you resume them or promote their topics.\n"+
 		"After that, start the nodes %v with empty data directories. Topics get their replicas back by themselves.\n",
@@ -120,9 +122,11 @@ func printRecovery(out io.Writer, plan *recovery.Plan) error {
 		rest = rest[n:]
 	}
 	fmt.Fprintf(w, "\nThe latest changes of topics, configs, users and ACLs may be missing too. Open transactions without a decision are aborted.\n"+
-		"The nodes %v must be stopped for good: they stop by themselves only if they reach the recovered cluster, and could otherwise go on as a second one. If one of them has survived, name it with --keep.\n", plan.Lost)
+		"The nodes %v must be stopped for good: they stop by themselves only if they reach the recovered cluster, and "+
+		"could otherwise go on as a second one. If one of them has survived, name it with --keep.\n", plan.Lost)
 	if plan.Bucket {
-		fmt.Fprintln(w, "The table leaves the bucket out. A partition that has more records there continues with those, so start the nodes with their --remote-url.")
+		fmt.Fprintln(w, "The table leaves the bucket out. A partition that has more records there continues with "+
+			"those, so start the nodes with their --remote-url.")
 	}
 	if plan.Majority {
 		fmt.Fprintln(w, "The survivors seem to be a majority, and then need no recovery: start them, and see chronik cluster status.")

@@ -34,7 +34,8 @@ type registryClient struct {
 }
 
 func (c *registryClient) flag(f *pflag.FlagSet, otherwise string) {
-	f.StringVar(&c.urls, "registry", os.Getenv(registryVariable), "the schema registry's URLs, separated by commas; "+registryVariable+" sets the default, which is otherwise "+otherwise)
+	f.StringVar(&c.urls, "registry", os.Getenv(registryVariable), "the schema registry's URLs, separated by commas; "+
+		registryVariable+" sets the default, which is otherwise "+otherwise)
 }
 
 // registryError is a refusal of the registry.
@@ -92,7 +93,7 @@ func (c *registryClient) call(ctx context.Context, method, path string, body, re
 			return err
 		}
 	}
-	return fmt.Errorf("no schema registry answers (%v): start the nodes with --schema-registry-addr, and name it with --registry or %s", err, registryVariable)
+	return fmt.Errorf("no schema registry responds (%v): start the nodes with --schema-registry-addr, and name it with --registry or %s", err, registryVariable)
 }
 
 func (c *registryClient) send(ctx context.Context, method, address string, body, result any) error {
@@ -121,7 +122,7 @@ func (c *registryClient) send(ctx context.Context, method, address string, body,
 		result, err = refusal, refusal
 	}
 	if other := json.NewDecoder(io.LimitReader(resp.Body, catalog.MaxLoaded)).Decode(result); other != nil {
-		return fmt.Errorf("%s answers %s, but not as a schema registry does: %w", req.URL.Host, resp.Status, other)
+		return fmt.Errorf("%s responded with %s, but is not a schema registry: %w", req.URL.Host, resp.Status, other)
 	}
 	return err
 }

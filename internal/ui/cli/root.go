@@ -37,7 +37,7 @@ func execute(args []string, stdin io.Reader, stdout, stderr io.Writer, more ...*
 func rootCommand(code *int, more ...*cobra.Command) *cobra.Command {
 	root := &cobra.Command{
 		Use:              "chronik",
-		Short:            "Chronik: a streaming server that Kafka clients use unchanged",
+		Short:            "Chronik: a Kafka-compatible streaming server",
 		SilenceUsage:     true,
 		SilenceErrors:    true,
 		Version:          Version(),

@@ -21,8 +21,9 @@ import (
 
 func schemaCommand() *cobra.Command {
 	c := &registryClient{options: &options{}}
-	cmd := connected(&cobra.Command{Use: "schema", Short: "List, show, register, check and delete schemas",
-		Long: "Work with the schema registry. A subject is a name with numbered versions of a schema. Serializers use TOPIC-value and TOPIC-key."}, c.options)
+	cmd := connected(&cobra.Command{Use: "schema", Short: "Manage schemas in the schema registry",
+		Long: "Manage the schema registry. A subject holds the numbered versions of a schema. Serializers use the " +
+			"subjects TOPIC-value and TOPIC-key."}, c.options)
 	c.flag(cmd.PersistentFlags(), "port 8081 on the first of --brokers")
 	cmd.AddCommand(schemaList(c), schemaShow(c), schemaRegister(c), schemaCheck(c), schemaCompatibility(c), schemaDelete(c))
 	return cmd
@@ -47,7 +48,8 @@ func (c *registryClient) command(work func(ctx context.Context, s *session, args
 
 func schemaList(c *registryClient) *cobra.Command {
 	var deleted bool
-	cmd := &cobra.Command{Use: "list [SUBJECT]", Aliases: []string{"ls"}, Short: "List the subjects with their latest versions, or the versions of one", Args: cobra.MaximumNArgs(1),
+	cmd := &cobra.Command{Use: "list [SUBJECT]", Aliases: []string{"ls"}, Short: "List subjects with their latest " +
+		"versions, or all versions of one subject", Args: cobra.MaximumNArgs(1),
 		RunE: c.command(func(ctx context.Context, s *session, args []string) error {
 			query := url.Values{"deleted": {fmt.Sprint(deleted)}, "latestOnly": {fmt.Sprint(len(args) == 0)}, "subjectPrefix": args}
 			var all []catalog.Version
@@ -76,7 +78,7 @@ func errNoSubject(name string) error {
 
 func schemaShow(c *registryClient) *cobra.Command {
 	var id int32
-	cmd := &cobra.Command{Use: "show {SUBJECT [VERSION] | --id ID}", Short: "Print a schema; without a version, the latest one", Args: cobra.MaximumNArgs(2),
+	cmd := &cobra.Command{Use: "show {SUBJECT [VERSION] | --id ID}", Short: "Print a schema, by default its latest version", Args: cobra.MaximumNArgs(2),
 		RunE: c.command(func(ctx context.Context, s *session, args []string) error {
 			path := fmt.Sprint("/schemas/ids/", id)
 			if (id >= 0) == (len(args) > 0) {
@@ -91,7 +93,7 @@ func schemaShow(c *registryClient) *cobra.Command {
 			}
 			return s.print(v, func() { fmt.Fprintln(s.out, strings.TrimSpace(client.SchemaText(&v))) })
 		})}
-	cmd.Flags().Int32Var(&id, "id", -1, "the id that records have for the schema")
+	cmd.Flags().Int32Var(&id, "id", -1, "the schema id, as embedded in records")
 	return cmd
 }
 
@@ -102,7 +104,7 @@ type schemaFile struct {
 }
 
 func (f *schemaFile) flags(cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().StringVar(&f.kind, "type", "", "avro, json or protobuf; default: by the file's name and content")
+	cmd.Flags().StringVar(&f.kind, "type", "", "avro, json or protobuf; default: detected from the file's name and content")
 	cmd.Flags().StringArrayVar(&f.references, "reference", nil, "a schema that this one imports, NAME=SUBJECT:VERSION; may be repeated")
 	return cmd
 }
@@ -140,8 +142,10 @@ func (f *schemaFile) body(name string, in io.Reader) (map[string]any, error) {
 
 func schemaRegister(c *registryClient) *cobra.Command {
 	var f schemaFile
-	return f.flags(&cobra.Command{Use: "register SUBJECT FILE", Short: "Add a version to a subject, unless it has this schema; - is standard input", Args: cobra.ExactArgs(2),
-		Example: "  chronik schema register orders-value order.avsc\n  chronik schema register orders-value order.proto --reference shop/item.proto=shop/item.proto:1",
+	return f.flags(&cobra.Command{Use: "register SUBJECT FILE", Short: "Register a schema under a subject, unless " +
+		"already registered; - is standard input", Args: cobra.ExactArgs(2),
+		Example: "  chronik schema register orders-value order.avsc\n  chronik schema register orders-value " +
+			"order.proto --reference shop/item.proto=shop/item.proto:1",
 		RunE: c.command(func(ctx context.Context, s *session, args []string) error {
 			body, err := f.body(args[1], s.in)
 			var v catalog.Version
@@ -162,7 +166,8 @@ func schemaRegister(c *registryClient) *cobra.Command {
 
 func schemaCheck(c *registryClient) *cobra.Command {
 	var f schemaFile
-	return f.flags(&cobra.Command{Use: "check SUBJECT FILE", Short: "Say whether a schema is compatible with a subject, and fail if it is not", Args: cobra.ExactArgs(2),
+	return f.flags(&cobra.Command{Use: "check SUBJECT FILE", Short: "Check a schema's compatibility with a subject; " +
+		"fail if it is incompatible", Args: cobra.ExactArgs(2),
 		RunE: c.command(func(ctx context.Context, s *session, args []string) error {
 			body, err := f.body(args[1], s.in)
 			var verdict struct {
@@ -188,7 +193,7 @@ func schemaCheck(c *registryClient) *cobra.Command {
 
 func schemaCompatibility(c *registryClient) *cobra.Command {
 	var level string
-	cmd := &cobra.Command{Use: "compatibility [SUBJECT]", Short: "Show or set the compatibility of a subject, or the default for all", Args: cobra.MaximumNArgs(1),
+	cmd := &cobra.Command{Use: "compatibility [SUBJECT]", Short: "Show or set the compatibility level, globally or for a subject", Args: cobra.MaximumNArgs(1),
 		RunE: c.command(func(ctx context.Context, s *session, args []string) (err error) {
 			path := strings.TrimSuffix("/config/"+url.PathEscape(strings.Join(args, "")), "/")
 			if level != "" {
@@ -209,14 +214,16 @@ func schemaCompatibility(c *registryClient) *cobra.Command {
 
 func schemaDelete(c *registryClient) *cobra.Command {
 	var permanent, execute bool
-	cmd := &cobra.Command{Use: "delete SUBJECT [VERSION]", Short: "Soft-delete a subject or a version; records that have it can still be read", Args: cobra.RangeArgs(1, 2),
+	cmd := &cobra.Command{Use: "delete SUBJECT [VERSION]",
+		Short: "Soft-delete a subject or version; records that use it stay readable", Args: cobra.RangeArgs(1, 2),
 		RunE: c.command(func(ctx context.Context, s *session, args []string) error {
 			path, what := subjectPath(args[0]), "all versions of "+args[0]
 			if len(args) == 2 {
 				path, what = path+"/versions/"+url.PathEscape(args[1]), "version "+args[1]+" of "+args[0]
 			}
 			if permanent && !execute {
-				fmt.Fprintf(s.errs, "would delete %s for good, which needs a delete without --permanent first: records that have these schemas could not be read any more\n", what)
+				fmt.Fprintf(s.errs, "would delete %s for good, which needs a delete without --permanent first: "+
+					"records that have these schemas could not be read any more\n", what)
 				return errNotExecuted
 			}
 			var versions any
@@ -225,7 +232,7 @@ func schemaDelete(c *registryClient) *cobra.Command {
 			}
 			return s.print(versions, func() { fmt.Fprintln(s.out, "deleted", what) })
 		})}
-	cmd.Flags().BoolVar(&permanent, "permanent", false, "remove what is soft-deleted for good; needs --execute")
-	cmd.Flags().BoolVar(&execute, "execute", false, "carry out --permanent")
+	cmd.Flags().BoolVar(&permanent, "permanent", false, "permanently delete soft-deleted versions; requires --execute")
+	cmd.Flags().BoolVar(&execute, "execute", false, "confirm --permanent")
 	return cmd
 }

@@ -31,7 +31,8 @@ func (f *schemaSource) flag(cmd *cobra.Command, o *options) {
 
 // find returns the version that atAPI or inTopic chooses, with its schema.
 // Both are nil if there is none.
-func (f *schemaSource) find(ctx context.Context, s *session, atAPI func(context.Context) (*catalog.Version, error), inTopic func() *catalog.Version) (*catalog.Version, *schema.Schema, error) {
+func (f *schemaSource) find(ctx context.Context, s *session, atAPI func(context.Context) (*catalog.Version, error),
+	inTopic func() *catalog.Version) (*catalog.Version, *schema.Schema, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	if f.client.urls == "" {
@@ -127,8 +128,8 @@ func onScreen(out io.Writer) bool {
 const (
 	// maxKnown is how many ids a consumer remembers.
 	maxKnown = 1000
-	// freeMisses is how many ids of a part may be unknown before lookups pause. Binary numbers look
-	// like frames with ever new ids.
+	// freeMisses is how many unknown schema ids are tolerated for keys or for values before lookups pause.
+	// Binary numbers can look like the schema wire format, each with a different id.
 	freeMisses = 20
 )
 
@@ -143,7 +144,9 @@ type decoding struct {
 
 func (d *decoding) flags(cmd *cobra.Command, o *options) {
 	d.known, d.misses, d.paused = map[client.SchemaID]*schema.Schema{}, map[string]int{}, map[string]time.Time{}
-	cmd.Flags().BoolVar(&d.on, "decode", false, "print keys and values that name a registered schema as JSON; default: true on a terminal or with --registry, unless --format or -o json is given")
+	cmd.Flags().BoolVar(&d.on, "decode", false,
+		"decode keys and values to JSON with their registered schema; default: true on a terminal or with "+
+			"--registry, unless --format or -o json is given")
 	d.flag(cmd, o)
 }
 
@@ -202,9 +205,10 @@ type encodedPart struct {
 func (e *encoder) flags(cmd *cobra.Command, o *options) {
 	e.key.part, e.value.part = client.KeyPart, client.ValuePart
 	f := cmd.Flags()
-	f.StringVar(&e.value.subject, "subject", "", "values are JSON, and are encoded by the latest schema of this subject, such as TOPIC-value")
+	f.StringVar(&e.value.subject, "subject", "", "serialize JSON values with the latest schema of this subject, such as TOPIC-value")
 	f.StringVar(&e.key.subject, "key-subject", "", "the same for keys")
-	f.StringVar(&e.value.message, "message", "", "with --subject, the message of Protobuf that values are; default: the first one")
+	f.StringVar(&e.value.message, "message", "",
+		"with --subject, the Protobuf message type of the values; default: the first in the schema")
 	f.StringVar(&e.key.message, "key-message", "", "the same for keys")
 	e.flag(cmd, o)
 }
@@ -252,7 +256,7 @@ func (e *encoder) encode(r *kgo.Record, fromTable bool) (err error) {
 			encode = p.schema.EncodeRow
 		}
 		if *b, err = encode(uint32(p.version.ID), *b); err != nil {
-			return fmt.Errorf("the %s does not fit version %d of %s: %w", p.part, p.version.Version, p.subject, err)
+			return fmt.Errorf("the %s does not match version %d of %s: %w", p.part, p.version.Version, p.subject, err)
 		}
 	}
 	return nil

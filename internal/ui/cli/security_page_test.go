@@ -129,7 +129,8 @@ func TestCommandsThatCloseACluster(t *testing.T) {
 		s = strings.ReplaceAll(strings.Replace(s, "N=1", fmt.Sprintf("N=%d", node), 1), "h$N:9092", fmt.Sprintf("h%d:9092", node))
 		s = strings.NewReplacer("0.0.0.0:9092", "127.0.0.1:"+ports[node], "0.0.0.0:5001", "127.0.0.1:"+ports[node+3]).Replace(s)
 		for n := 1; n <= 3; n++ {
-			s = strings.NewReplacer(fmt.Sprintf("h%d:9092", n), "127.0.0.1:"+ports[n], fmt.Sprintf("h%d:5001", n), "127.0.0.1:"+ports[n+3], fmt.Sprintf("h%d", n), "127.0.0.1").Replace(s)
+			s = strings.NewReplacer(fmt.Sprintf("h%d:9092", n), "127.0.0.1:"+ports[n], fmt.Sprintf("h%d:5001", n),
+				"127.0.0.1:"+ports[n+3], fmt.Sprintf("h%d", n), "127.0.0.1").Replace(s)
 		}
 		return s
 	})
@@ -162,7 +163,8 @@ func TestCommandsThatCloseACluster(t *testing.T) {
 	p.must(p.next(heading, "chronik acl mode trial"))
 	p.must(p.next(heading, "chronik acl mode enforce"))
 	p.must(p.next("### Grow from a single node", "chronik reassign"))
-	if got := p.must("chronik consume numbers --until-end\nchronik topic list\n"); !regexp.MustCompile(`^1\n2\n3\n(?s:.*)numbers +1 +3 (?s:.*)orders +6 +3 `).MatchString(got) {
+	if got := p.must("chronik consume numbers --until-end\n" +
+		"chronik topic list\n"); !regexp.MustCompile(`^1\n2\n3\n(?s:.*)numbers +1 +3 (?s:.*)orders +6 +3 `).MatchString(got) {
 		t.Errorf("the cluster has\n%s", got)
 	}
 	if got := p.must("chronik cert client bob\nchronik topic list --certs-dir ./bob\n"); strings.Contains(got, "numbers") {

@@ -22,8 +22,8 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/console"
 )
 
-// drainTime is how long a node may take to stop: it hands over its leaderships, finishes requests
-// and syncs its data.
+// drainTime is how long a node may take to stop: it transfers its leaderships, finishes requests and syncs
+// its data.
 const drainTime = 10 * time.Second
 
 // kafkaStarted has the words for which Testcontainers and scripts wait in the log of a Kafka container.
@@ -75,9 +75,9 @@ func Server(args []string, stdout, stderr io.Writer) int {
 	return serve(cfg, f.container.InitialUsers, log, stdout, stderr)
 }
 
-// settingsCode returns the exit code for wrong settings: 2, and 78 (EX_CONFIG in sysexits.h) for a
-// service manager. That must not start the server again then, but it must after a crash, with which
-// Go's runtime ends by code 2.
+// settingsCode returns the exit code for an invalid configuration: 2, or 78 (EX_CONFIG in sysexits.h)
+// under a service manager. The manager must not restart a misconfigured server, but must restart a crashed
+// one, and the Go runtime exits with 2 on a crash.
 func settingsCode() int {
 	if underSupervisor() {
 		return 78
@@ -140,7 +140,7 @@ func serve(cfg *config.Node, initialUsers map[string]string, log *slog.Logger, s
 	}
 	cancel() // lets a second signal end the process at once
 	started()
-	super.tell("STOPPING=1", "STATUS=handing over to other nodes, and stopping")
+	super.tell("STOPPING=1", "STATUS=transferring leadership and stopping")
 	drain, done := context.WithTimeout(context.Background(), drainTime)
 	defer done()
 	stopped := n.Close(drain)

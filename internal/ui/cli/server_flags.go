@@ -38,7 +38,8 @@ func parseServer(args []string, stderr io.Writer) (f serverFlags, err error) {
 		f.fs.SetOutput(stderr)
 		f.fs.SortFlags = false
 		config.Flags(f.fs, f.cfg)
-		f.fs.BoolVar(&f.check, "check", false, "check the settings, print those that are given, and exit: with 0 if a server could start with them, else with 2")
+		f.fs.BoolVar(&f.check, "check", false,
+			"validate the configuration, print the settings that are set, and exit with 0 if it is valid, or 2 if not")
 		f.fs.BoolVar(&f.version, "version", false, "print the version and exit")
 		err := f.fs.Parse(args)
 		if errors.Is(err, pflag.ErrHelp) {

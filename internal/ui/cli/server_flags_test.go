@@ -26,14 +26,16 @@ func settingsFile(t *testing.T, name, text string) string {
 
 func TestCheckPrintsWhatIsInForce(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
-	file := settingsFile(t, "chronik.toml", windows("node-id = 4\r\nrack = \"file\"\r\nwal-max-bytes = \"1GB\"\r\n[kafka-config]\r\nlog.retention.ms = \"7d\"\r\nnum.io.threads = 3\r\n"))
+	file := settingsFile(t, "chronik.toml", windows("node-id = 4\r\nrack = \"file\"\r\nwal-max-bytes = \"1GB\"\r\n"+
+		"[kafka-config]\r\nlog.retention.ms = \"7d\"\r\nnum.io.threads = 3\r\n"))
 	t.Setenv("CHRONIK_RACK", "variable")
 	t.Setenv("CHRONIK_NO_SUCH", "1")
 	code, out, errs := check("--config", file, "--data-dir", dir, "--log-level", "WARN")
 	if code != 0 || !strings.HasPrefix(out, "the configuration is valid: node 4, ") {
 		t.Fatalf("code %d, %s%s", code, out, errs)
 	}
-	for _, want := range []string{"  --node-id=4 (from " + file + ")\n", "  --rack=variable (from CHRONIK_RACK)\n", "  --log-level=warn\n", "  --wal-max-bytes=1000000000 (from", "  --kafka-config log.retention.ms=604800000\n"} {
+	for _, want := range []string{"  --node-id=4 (from " + file + ")\n", "  --rack=variable (from CHRONIK_RACK)\n",
+		"  --log-level=warn\n", "  --wal-max-bytes=1000000000 (from", "  --kafka-config log.retention.ms=604800000\n"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%q is missing in\n%s", want, out)
 		}
@@ -51,7 +53,8 @@ func TestCheckPrintsWhatIsInForce(t *testing.T) {
 func TestCheckPrintsListeners(t *testing.T) {
 	file := settingsFile(t, "server.properties", "listeners=PLAINTEXT://127.0.0.1:19092\nadvertised.listeners=PLAINTEXT://kafka.example:9092\n")
 	code, out, errs := check("--config", file)
-	for _, want := range []string{"  --kafka-addr=127.0.0.1:19092 (from listeners)\n", "  --advertised-kafka-addr=kafka.example:9092 (from advertised.listeners)\n"} {
+	for _, want := range []string{"  --kafka-addr=127.0.0.1:19092 (from listeners)\n",
+		"  --advertised-kafka-addr=kafka.example:9092 (from advertised.listeners)\n"} {
 		if code != 0 || !strings.Contains(out, want) {
 			t.Errorf("code %d, %q is missing in\n%s%s", code, want, out, errs)
 		}
@@ -67,8 +70,10 @@ func TestCheckListsEveryProblem(t *testing.T) {
 	if code != 2 || out != "" {
 		t.Errorf("code %d, %s", code, out)
 	}
-	wants := []string{"--no-such: there is no such flag", "--nor-such: there is no such flag", `unexpected argument "start"`, `line 1: unknown key "nod-id"`, "--num-partitions: 0 is too small",
-		"rack: ", `log.retention.ms: "soon" is not a duration`, "--idle-timeout: ", "(from CHRONIK_IDLE_TIMEOUT)", `--log-level: "loud" is not`, "--certs-dir: "}
+	wants := []string{"--no-such: there is no such flag", "--nor-such: there is no such flag", `unexpected argument "start"`,
+		`line 1: unknown key "nod-id"`, "--num-partitions: 0 is too small",
+		"rack: ", `log.retention.ms: "soon" is not a duration`, "--idle-timeout: ", "(from CHRONIK_IDLE_TIMEOUT)",
+		`--log-level: "loud" is not`, "--certs-dir: "}
 	for _, want := range wants {
 		if !strings.Contains(errs, want) {
 			t.Errorf("%q is missing in\n%s", want, errs)

@@ -48,7 +48,9 @@ const certsVariable = "CHRONIK_CLIENT_CERTS_DIR"
 
 // Commands returns the commands that talk to a cluster.
 func Commands() []*cobra.Command {
-	all := []*cobra.Command{topicCommand(), produceCommand(), consumeCommand(), groupCommand(), reassignCommand(), clusterCommand(), userCommand(), aclCommand(), quotaCommand(), configCommand(), txnCommand(), schemaCommand(), backupCommand(), linkCommand()}
+	all := []*cobra.Command{topicCommand(), produceCommand(), consumeCommand(), groupCommand(), reassignCommand(),
+		clusterCommand(), userCommand(), aclCommand(), quotaCommand(), configCommand(), txnCommand(), schemaCommand(),
+		backupCommand(), linkCommand()}
 	for _, c := range all {
 		completing(c)
 	}
@@ -76,14 +78,17 @@ func connected(cmd *cobra.Command, o *options) *cobra.Command {
 	}
 	f := cmd.PersistentFlags()
 	f.StringVarP(&o.brokers, "brokers", "b", brokers, "bootstrap servers, host:port separated by commas; "+BrokersVariable+" sets the default")
-	f.StringVar(&o.certs, "certs-dir", os.Getenv(certsVariable), "connect with TLS: the directory of ca.crt, and of client.crt and client.key (chronik cert client makes it); "+certsVariable+" sets the default")
-	f.StringVar(&o.user, "user", os.Getenv(UserVariable), "log in as this user; "+UserVariable+" sets the default")
-	f.StringVar(&o.secret, "password-file", os.Getenv(PasswordVariable), "a file whose first line is the user's password; "+PasswordVariable+" sets the default")
+	f.StringVar(&o.certs, "certs-dir", os.Getenv(certsVariable),
+		"connect with TLS: the directory containing ca.crt and, for mTLS, client.crt and client.key (see chronik "+
+			"cert client); "+certsVariable+" sets the default")
+	f.StringVar(&o.user, "user", os.Getenv(UserVariable), "the SASL user name; "+UserVariable+" sets the default")
+	f.StringVar(&o.secret, "password-file", os.Getenv(PasswordVariable), "a file whose first line is the user's password; "+
+		PasswordVariable+" sets the default")
 	f.BoolVar(&o.plain, "allow-plain", false, "send the password unencrypted if the listener has neither SCRAM nor TLS")
-	f.StringVar(&o.profile, "profile", "", "take the cluster and the login from this profile (see chronik profile); "+profileVariable+" sets the default")
+	f.StringVar(&o.profile, "profile", "", "use the address and credentials of this profile (see chronik profile); "+profileVariable+" sets the default")
 	_ = cmd.RegisterFlagCompletionFunc("profile", profileNames)
 	f.StringVarP(&o.output, "output", "o", "table", "output format: table or json")
-	config.DurationVar(f, &o.timeout, "timeout", 15*time.Second, "how long to wait for the cluster to answer")
+	config.DurationVar(f, &o.timeout, "timeout", 15*time.Second, "how long to wait for the cluster to respond")
 	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
@@ -161,7 +166,8 @@ func (o *options) open(cmd *cobra.Command, endless bool, opts ...kgo.Opt) (*sess
 		cancel()
 		return nil, nil, nil, err
 	}
-	s := &session{Cluster: &client.Cluster{Client: cl, Admin: kadm.NewClient(cl), Timeout: o.timeout}, options: o, dialer: dialled, in: cmd.InOrStdin(), out: cmd.OutOrStdout(), errs: cmd.ErrOrStderr(),
+	s := &session{Cluster: &client.Cluster{Client: cl, Admin: kadm.NewClient(cl), Timeout: o.timeout}, options: o,
+		dialer: dialled, in: cmd.InOrStdin(), out: cmd.OutOrStdout(), errs: cmd.ErrOrStderr(),
 		typed: typedByHand(cmd.InOrStdin())}
 	s.Note = s.note
 	s.Admin.SetTimeoutMillis(int32(o.timeout / time.Millisecond))
@@ -192,13 +198,13 @@ func (o *options) readLogin() (password string, err error) {
 	case o.secret == "" && o.password != "":
 		return o.password, nil
 	case o.user == "" || o.secret == "":
-		return "", errors.New("--user and --password-file belong together")
+		return "", errors.New("--user and --password-file must be used together")
 	}
 	return readPassword(o.secret, nil)
 }
 
-// mechanisms returns the ways to log in, the best first, and none without --user. PLAIN without TLS
-// needs a flag, because anyone on the network could ask for it and read the password.
+// mechanisms returns the SASL mechanisms in order of preference, and none without --user. PLAIN without
+// TLS needs a flag, because anyone on the network could ask for it and read the password.
 func (o *options) mechanisms() ([]sasl.Mechanism, error) {
 	password, err := o.readLogin()
 	if err != nil || o.user == "" {
@@ -212,8 +218,8 @@ func (o *options) mechanisms() ([]sasl.Mechanism, error) {
 	return all, nil
 }
 
-// logIn is connect with the login of --user, if any. Each mechanism gets a client of its own, because
-// a broker closes the connection after one that it lacks.
+// logIn is connect with SASL authentication as --user, if that is set. Each mechanism needs its own
+// client, because a broker closes the connection after an unsupported one.
 func (o *options) logIn(ctx context.Context, d *dialer, errs io.Writer, opts []kgo.Opt) (*kgo.Client, error) {
 	mechanisms, err := o.mechanisms()
 	if err != nil {

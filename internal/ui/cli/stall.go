@@ -25,7 +25,8 @@ type stallError struct {
 }
 
 func (e stallError) Error() string {
-	return fmt.Sprintf("no record was acknowledged for %v: chronik topic describe %s shows whether its partitions have leaders. To wait longer, give --timeout", e.limit, e.topic)
+	return fmt.Sprintf("no record was acknowledged for %v: chronik topic describe %s shows whether its partitions "+
+		"have leaders. To wait longer, give --timeout", e.limit, e.topic)
 }
 
 // newStall returns a context that the stall ends. The caller must call cancel.

@@ -12,13 +12,13 @@ import (
 	"time"
 )
 
-// startPatience is how long a start may wait for other nodes before systemd is told that it has
+// startupTimeout is how long a start may wait for other nodes before systemd is told that it has
 // succeeded. Otherwise a cluster could not be started node by node, and neither the machine's start
 // nor a package's installation would end while the other nodes are down.
 const startPatience = 30 * time.Second
 
-// supervisor is told how far the server is, if the server was started by one that listens: systemd,
-// for a unit of Type=notify, or another program that sets NOTIFY_SOCKET (sd_notify(3)).
+// supervisor reports the server's progress to the service manager that started it, if any: systemd with a
+// Type=notify unit, or another program that sets NOTIFY_SOCKET (sd_notify(3)).
 type supervisor struct {
 	socket string
 	log    *slog.Logger
@@ -48,12 +48,12 @@ func (s *supervisor) tell(state ...string) {
 		err = errors.Join(err, conn.Close())
 	}
 	if err != nil {
-		s.log.Warn("the service manager can't be told how far the start is", "NOTIFY_SOCKET", s.socket, "error", err)
+		s.log.Warn("failed to report startup progress to the service manager", "NOTIFY_SOCKET", s.socket, "error", err)
 	}
 }
 
-// follow reports in the background the current wait of a starting server, and after patience that
-// the start has succeeded. The function that it returns ends that.
+// follow reports in the background what a starting server is waiting for. Once patience has elapsed, it
+// reports startup as successful. The returned function stops the reporting.
 func (s *supervisor) follow(waitingFor func() string, patience time.Duration) (stop func()) {
 	if s == nil {
 		return func() {}

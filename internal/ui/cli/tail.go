@@ -157,8 +157,8 @@ func (r *reader) probe(ctx context.Context, p kadm.PartitionDetail, at int64) (*
 	return &fetched.Topics[0].Partitions[0], nil
 }
 
-// behindDeleted returns the partition's first offset if that is behind at, and otherwise at. It
-// tells the user of the gap, which the client skips silently.
+// behindDeleted returns the greater of at and the partition's log start offset. It warns the user about
+// the gap, which the client skips silently.
 func (r *reader) behindDeleted(ctx context.Context, tp record.TopicPartition, at int64) (int64, error) {
 	starts, err := r.s.Admin.ListStartOffsets(ctx, tp.Topic)
 	if start, ok := starts.Lookup(tp.Topic, tp.Partition); ok && start.Err == nil && start.Offset > at {

@@ -19,14 +19,15 @@ import (
 
 func topicCommand() *cobra.Command {
 	o := &options{}
-	cmd := connected(&cobra.Command{Use: "topic", Short: "Create, describe, change and delete topics"}, o)
+	cmd := connected(&cobra.Command{Use: "topic", Short: "Create, describe, alter and delete topics"}, o)
 	cmd.AddCommand(topicList(o), topicCreate(o), topicDescribe(o), topicAlter(o), topicGrow(o), topicTrim(o), topicDelete(o), topicRestore(o))
 	return cmd
 }
 
 func topicList(o *options) *cobra.Command {
 	var internal bool
-	cmd := &cobra.Command{Use: "list [PATTERN...]", Aliases: []string{"ls"}, Short: "List topics", Long: "List all topics, or those that fit a pattern. " + patternHelp,
+	cmd := &cobra.Command{Use: "list [PATTERN...]", Aliases: []string{"ls"}, Short: "List topics",
+		Long: "List all topics, or those that match a pattern. " + patternHelp,
 		RunE: o.run(func(ctx context.Context, s *session, patterns []string) error {
 			rows, err := s.Topics(ctx, internal)
 			if err != nil {
@@ -89,11 +90,11 @@ func topicCreate(o *options) *cobra.Command {
 			return errors.Join(errs...)
 		})}
 	f := cmd.Flags()
-	f.Int32VarP(&partitions, "partitions", "p", -1, "the number of partitions; -1 takes the cluster's default")
-	f.Int16VarP(&replication, "replication-factor", "r", -1, "the number of replicas of each partition; -1 takes the cluster's default")
+	f.Int32VarP(&partitions, "partitions", "p", -1, "the number of partitions; -1 uses the cluster's default")
+	f.Int16VarP(&replication, "replication-factor", "r", -1, "the number of replicas of each partition; -1 uses the cluster's default")
 	f.StringArrayVarP(&configs, "config", "c", nil, "a config as name=value, for example retention.ms=7d; may be repeated")
-	f.BoolVar(&mayExist, "if-not-exists", false, "a topic that exists is no error, whatever its partitions and configs are")
-	f.BoolVar(&dry, "dry-run", false, "only check the request")
+	f.BoolVar(&mayExist, "if-not-exists", false, "succeed if the topic already exists, regardless of its partitions and configs")
+	f.BoolVar(&dry, "dry-run", false, "validate the request without applying it")
 	return cmd
 }
 
@@ -147,7 +148,8 @@ func (s *session) showTopic(d client.TopicDetail) {
 		if p.Start >= 0 && p.End >= 0 {
 			records = p.End - p.Start
 		}
-		lines = append(lines, []string{fmt.Sprint(p.Partition), client.Number(int64(p.Leader)), fmt.Sprint(p.LeaderEpoch), client.List(p.Replicas), client.List(p.ISR), client.List(p.Offline),
+		lines = append(lines, []string{fmt.Sprint(p.Partition), client.Number(int64(p.Leader)), fmt.Sprint(p.LeaderEpoch),
+			client.List(p.Replicas), client.List(p.ISR), client.List(p.Offline),
 			client.Number(p.Start), client.Number(p.End), client.Number(records), client.Number(p.Bytes)})
 	}
 	s.table("PARTITION LEADER EPOCH REPLICAS ISR OFFLINE START END RECORDS BYTES", lines)
@@ -178,8 +180,8 @@ func (s *session) showTiers(ctx context.Context, d client.TopicDetail) {
 
 func topicAlter(o *options) *cobra.Command {
 	var e edits
-	cmd := &cobra.Command{Use: "alter TOPIC...", Short: "Change the configs of topics", Args: cobra.MinimumNArgs(1),
-		Long: "Change the configs of topics. A lower retention or another cleanup policy can delete records. " + alterHelp,
+	cmd := &cobra.Command{Use: "alter TOPIC...", Short: "Alter topic configs", Args: cobra.MinimumNArgs(1),
+		Long: "Alter topic configs. Lowering retention or changing the cleanup policy can delete records. " + alterHelp,
 		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
 			changes, err := e.list(s, config.Topics)
 			if err != nil {

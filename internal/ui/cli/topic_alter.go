@@ -8,7 +8,7 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
-const alterHelp = "At a terminal the command only shows such a change, unless you give --execute. In a script it warns and acts."
+const alterHelp = "At a terminal the command only shows such a change, unless you pass --execute. In a script it warns and applies it."
 
 // mayAlter returns an error if the config changes that preview returns must not be sent. With
 // --dry-run it only notes their losses.

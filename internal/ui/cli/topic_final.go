@@ -19,8 +19,9 @@ func topicGrow(o *options) *cobra.Command {
 	var to int
 	var dry bool
 	var do consent
-	cmd := &cobra.Command{Use: "grow TOPIC... --partitions N", Short: "Give topics more partitions", Args: cobra.MinimumNArgs(1),
-		Long: "Give topics more partitions. Keys then map to other partitions, so the order of a key's records is not kept across the change. " + consentHelp,
+	cmd := &cobra.Command{Use: "grow TOPIC... --partitions N", Short: "Increase the partition count of topics", Args: cobra.MinimumNArgs(1),
+		Long: "Increase the partition count of topics. Keys then map to different partitions, so per-key ordering is " +
+			"not preserved across the change. " + consentHelp,
 		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
 			if to < 1 {
 				return errors.New("--partitions is missing: give the number of partitions that the topic should have")
@@ -54,8 +55,8 @@ func topicGrow(o *options) *cobra.Command {
 			}
 			return errors.Join(errs...)
 		})}
-	cmd.Flags().IntVarP(&to, "partitions", "p", 0, "the number of partitions that the topic should have")
-	cmd.Flags().BoolVar(&dry, "dry-run", false, "only check the request")
+	cmd.Flags().IntVarP(&to, "partitions", "p", 0, "the new total number of partitions")
+	cmd.Flags().BoolVar(&dry, "dry-run", false, "validate the request without applying it")
 	do.flag(cmd.Flags())
 	return cmd
 }

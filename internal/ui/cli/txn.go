@@ -17,8 +17,9 @@ import (
 
 func txnCommand() *cobra.Command {
 	o := &options{}
-	cmd := connected(&cobra.Command{Use: "txn", Short: "Show transactions, and end those that hang",
-		Long: "Show transactions, and end those that hang. Consumers that read committed records only wait for the oldest open transaction of a partition."}, o)
+	cmd := connected(&cobra.Command{Use: "txn", Short: "Inspect transactions and abort hanging ones",
+		Long: "Inspect transactions and abort hanging ones. A read_committed consumer can't read past a partition's " +
+			"oldest open transaction."}, o)
 	cmd.AddCommand(txnList(o), txnDescribe(o), txnAbort(o), txnFindHanging(o))
 	return cmd
 }
@@ -48,7 +49,7 @@ func txnList(o *options) *cobra.Command {
 }
 
 func txnDescribe(o *options) *cobra.Command {
-	return &cobra.Command{Use: "describe ID...", Short: "Show transactional ids and the partitions of their transactions", Args: cobra.MinimumNArgs(1),
+	return &cobra.Command{Use: "describe ID...", Short: "Describe transactions and their partitions", Args: cobra.MinimumNArgs(1),
 		RunE: o.run(func(ctx context.Context, s *session, ids []string) error {
 			var out []client.TransactionDetail
 			for _, id := range ids {
@@ -67,7 +68,8 @@ func txnDescribe(o *options) *cobra.Command {
 					fmt.Fprintf(s.out, "%s: %s, producer %d epoch %d, timeout %s, %s\n", d.ID, d.State, d.ProducerID, d.Epoch, d.Timeout, started)
 					for _, p := range d.Partitions {
 						if p.Missing {
-							fmt.Fprintf(s.out, "  %s-%d does not exist any more, and the transaction's records there are lost: create the topic, and write them again\n", p.Topic, p.Partition)
+							fmt.Fprintf(s.out, "  %s-%d does not exist any more, and the transaction's records there "+
+								"are lost: create the topic, and write them again\n", p.Topic, p.Partition)
 							continue
 						}
 						fmt.Fprintf(s.out, "  %s-%d\n", p.Topic, p.Partition)
@@ -82,8 +84,10 @@ func txnAbort(o *options) *cobra.Command {
 	var partition int32
 	var start int64
 	cmd := &cobra.Command{Use: "abort [ID]", Short: "Abort a transaction",
-		Long: "Abort the open transaction of a transactional id, and fence its producer: it can't write any more until it starts again. A commit that is already decided stays.\n\n" +
-			"A transaction that find-hanging has found is aborted with --topic, --partition and --start-offset. Only do that if no producer uses it.",
+		Long: "Abort the open transaction of a transactional id, and fence its producer, which can't write until it " +
+			"restarts. A commit that is already decided is not undone.\n\n" +
+			"To abort a transaction reported by find-hanging, pass --topic, --partition and --start-offset. Only do that " +
+			"if no producer uses it.",
 		Example: "  chronik txn abort payments-1\n  chronik txn abort --topic orders --partition 3 --start-offset 4711",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
@@ -96,9 +100,9 @@ func txnAbort(o *options) *cobra.Command {
 			return errors.New("name a transactional id, or --topic, --partition and --start-offset of a transaction that hangs")
 		})}
 	f := cmd.Flags()
-	f.StringVar(&topic, "topic", "", "the topic of a transaction that hangs")
+	f.StringVar(&topic, "topic", "", "the topic of the hanging transaction")
 	f.Int32Var(&partition, "partition", -1, "its partition")
-	f.Int64Var(&start, "start-offset", -1, "the offset of its first record there")
+	f.Int64Var(&start, "start-offset", -1, "the transaction's first offset in the partition")
 	return cmd
 }
 
@@ -138,9 +142,11 @@ func (s *session) abortHanging(ctx context.Context, topic string, partition int3
 func txnFindHanging(o *options) *cobra.Command {
 	var topics []string
 	var longer time.Duration
-	cmd := &cobra.Command{Use: "find-hanging", Short: "Find transactions that are open in a partition, and that no coordinator knows",
-		Long: "Find transactions that are open in a partition, and that no coordinator knows. Nothing would end them, and readers of committed records wait for them.\n\n" +
-			"You need permission to describe all transactional ids. Otherwise the live transactions of the others are listed too.",
+	cmd := &cobra.Command{Use: "find-hanging", Short: "Find hanging transactions",
+		Long: "Find hanging transactions, which are open in a partition but unknown to any coordinator. They never " +
+			"complete, and they block read_committed consumers.\n\n" +
+			"You need the describe permission on all transactional ids. Otherwise live transactions that you may not " +
+			"describe are listed too.",
 		Args: cobra.NoArgs,
 		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
 			rows, err := s.Hanging(ctx, topics, longer)
@@ -153,7 +159,7 @@ func txnFindHanging(o *options) *cobra.Command {
 			}
 			return s.print(rows, func() { s.table("TOPIC PARTITION START_OFFSET PRODUCER LAST_WRITE", lines) })
 		})}
-	cmd.Flags().StringSliceVarP(&topics, "topic", "t", nil, "look into these topics only")
-	config.DurationVar(cmd.Flags(), &longer, "longer-than", time.Minute, "leave out transactions with a younger record")
+	cmd.Flags().StringSliceVarP(&topics, "topic", "t", nil, "search only these topics")
+	config.DurationVar(cmd.Flags(), &longer, "longer-than", time.Minute, "list only transactions that have been idle for longer than this")
 	return cmd
 }

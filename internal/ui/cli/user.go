@@ -15,13 +15,13 @@ import (
 
 func userCommand() *cobra.Command {
 	o := &options{}
-	cmd := connected(&cobra.Command{Use: "user", Short: "Create and delete the users of SASL listeners"}, o)
+	cmd := connected(&cobra.Command{Use: "user", Short: "Manage users for SASL authentication"}, o)
 	cmd.AddCommand(userList(o), userCreate(o), userDelete(o))
 	return cmd
 }
 
 func userList(o *options) *cobra.Command {
-	return &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List users, and how they can log in", Args: cobra.NoArgs,
+	return &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List users and their SASL mechanisms", Args: cobra.NoArgs,
 		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
 			rows, err := s.Users(ctx)
 			if err != nil {
@@ -40,7 +40,7 @@ func userList(o *options) *cobra.Command {
 func userCreate(o *options) *cobra.Command {
 	var from string
 	cmd := &cobra.Command{Use: "create USER", Short: "Create a user, or change a user's password", Args: cobra.ExactArgs(1),
-		Long: "Create a user, or change a user's password. Without --from the command makes a password and prints it, once.",
+		Long: "Create a user, or change a user's password. Without --from the command generates a password and prints it once.",
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
 			password, made := rand.Text(), from == ""
 			if !made {
@@ -62,7 +62,7 @@ func userCreate(o *options) *cobra.Command {
 }
 
 func userDelete(o *options) *cobra.Command {
-	return &cobra.Command{Use: "delete USER...", Short: "Delete users; their connections are closed", Args: cobra.MinimumNArgs(1),
+	return &cobra.Command{Use: "delete USER...", Short: "Delete users and close their connections", Args: cobra.MinimumNArgs(1),
 		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
 			return s.DeleteUsers(ctx, names)
 		})}

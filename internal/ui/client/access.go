@@ -33,7 +33,7 @@ type ACL struct {
 	Type       string `json:"resource_type"`
 	Name       string `json:"resource_name"`
 	Pattern    string `json:"pattern"`
-	// Resource has type and name as people write them.
+	// Resource has type and name as users write them.
 	Resource string `json:"-"`
 }
 
@@ -50,7 +50,8 @@ func (s *Cluster) ACLs(ctx context.Context, of string) ([]ACL, error) {
 		if res.Type == auth.Cluster {
 			shown = "Cluster"
 		}
-		rows = append(rows, ACL{a.Permission.String(), string(a.Principal), a.Host, a.Operation.String(), res.Type.String(), res.Name, res.Pattern.String(), shown})
+		rows = append(rows, ACL{a.Permission.String(), string(a.Principal), a.Host, a.Operation.String(), res.Type.String(),
+			res.Name, res.Pattern.String(), shown})
 	}
 	return rows, nil
 }
@@ -102,12 +103,12 @@ func (s *Cluster) DeleteACLs(ctx context.Context, acls []auth.ACL) error {
 }
 
 // ErrACLsOff refuses a request about ACLs while they are off.
-var ErrACLsOff = errors.New("ACLs are off: `chronik acl mode trial` lets you write them, and logs the requests that they would refuse")
+var ErrACLsOff = errors.New("ACLs are off: `chronik acl mode trial` lets you write them, and logs the requests that they would deny")
 
 // errACLsOff is the code of the answer while ACLs are off.
 const errACLsOff = 54
 
-// ACLError adds the remedy if the error says that ACLs are off.
+// ACLError adds a suggested action if the error says that ACLs are off.
 func ACLError(err error, code int16) error {
 	if code == errACLsOff {
 		return ErrACLsOff
@@ -146,8 +147,10 @@ func (s *Cluster) CreateACLs(ctx context.Context, acls []auth.ACL) error {
 	req := kmsg.NewPtrCreateACLsRequest()
 	for _, a := range acls {
 		req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{
-			ResourceType: kmsg.ACLResourceType(a.Resource.Type), ResourceName: a.Resource.Name, ResourcePatternType: kmsg.ACLResourcePatternType(a.Resource.Pattern),
-			Principal: string(a.Principal), Host: a.Host, Operation: kmsg.ACLOperation(a.Operation), PermissionType: kmsg.ACLPermissionType(a.Permission),
+			ResourceType: kmsg.ACLResourceType(a.Resource.Type), ResourceName: a.Resource.Name,
+			ResourcePatternType: kmsg.ACLResourcePatternType(a.Resource.Pattern),
+			Principal:           string(a.Principal), Host: a.Host, Operation: kmsg.ACLOperation(a.Operation),
+			PermissionType: kmsg.ACLPermissionType(a.Permission),
 		})
 	}
 	resp, err := req.RequestWith(ctx, s.Client)
@@ -175,8 +178,8 @@ func (s *Cluster) SetPassword(ctx context.Context, user, password string) error 
 	if err != nil {
 		return err
 	}
-	// A changed credential ends the other one, so a credential that exists is set first. A refused
-	// description has no credentials.
+	// Changing one SCRAM credential deletes the other, so an existing credential is set first. A denied
+	// describe request lists no credentials.
 	order := []auth.Mechanism{auth.SCRAM512, auth.SCRAM256}
 	for _, r := range resp.Results {
 		if len(r.CredentialInfos) == 1 && auth.Mechanism(r.CredentialInfos[0].Mechanism) == auth.SCRAM256 {

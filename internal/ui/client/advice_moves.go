@@ -9,7 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// judgeMoves says what holds up moves and drains.
+// checkMoves reports what is blocking reassignments and drains.
 func (o *Overview) judgeMoves(j *judge) {
 	if o.OneAddress() {
 		return
@@ -55,18 +55,19 @@ func (o *Overview) judgeMoves(j *judge) {
 		}
 	}
 	if copying > 0 && rate < math.MaxInt64 {
-		j.note(remedy{"A throttled move never ends while its partition is written faster. To end the throttle:", Action{"reassign", "throttle", "none"}, ShowMoves, ""},
+		j.note(remedy{"A throttled reassignment never finishes if producers write faster than the throttle. To " +
+			"remove the throttle:", Action{"reassign", "throttle", "none"}, ShowMoves, ""},
 			"a throttle of %s a second is set while partitions move", Size(rate))
 	}
 	if i := slices.IndexFunc(o.nodes, func(n *Node) bool { return n.Draining && n.Replicas > 0 }); i >= 0 {
 		if stuck := placement.Stuck(o.BalanceState()); len(stuck) > 0 {
 			j.bad(remedy{placement.StuckAdvice + " Or keep the node:", Action{"cluster", "drain", fmt.Sprint(o.nodes[i].ID), "--cancel"}, ShowMoves, ""},
-				"a node can't be emptied: %s", stuck[0])
+				"a node can't be drained: %s", stuck[0])
 		}
 	}
 }
 
-// Obstacles returns the findings that can keep a node from being emptied. stuck says that all its
+// Obstacles returns the findings that can keep a node from being drained. stuck says that all its
 // partitions lack a majority, so that waiting does not help.
 func (o *Overview) Obstacles(node int32) (found []Finding, stuck bool) {
 	j := &judge{}

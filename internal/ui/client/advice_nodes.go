@@ -30,8 +30,8 @@ func (o *Overview) number(name string) (least int64, known bool) {
 	return least, known
 }
 
-// judgeDown advises about a node that can't be reached. It asks the controller's own planner
-// whether the node's replicas have anywhere to go.
+// checkDown reports an unreachable node. It asks the controller's own planner whether the node's replicas
+// have anywhere to go.
 func (o *Overview) judgeDown(j *judge, c *census, n *Node) {
 	canLeave := func(absent bool) bool {
 		s := o.BalanceState()
@@ -46,12 +46,13 @@ func (o *Overview) judgeDown(j *judge, c *census, n *Node) {
 	do := remedy{advice: "Start it again.", step: ShowNodes}
 	needed := o.headless || slices.Contains(c.leaderless[nodesDown].nodes, n.ID) || slices.Contains(c.leaderless[cachedRecords].nodes, n.ID)
 	if !needed && o.upgraded() {
-		do.advice = "Start it again, with an empty data directory if its disk is lost. Its --peers must then name the other nodes, or it may found a second cluster."
+		do.advice = "Start it again, with an empty data directory if its disk is lost. Its --peers must then name the " +
+			"other nodes, or it may bootstrap a second cluster."
 	}
 	retire := Action{"cluster", "drain", id, "--wait"}.then("cluster", "remove", id, "--execute")
 	switch {
 	case needed:
-		do.advice += " The cluster can't do without its data: see below if that is lost."
+		do.advice += " The cluster needs this node's data: see below if it is lost."
 	case n.Replicas == 0:
 		do = remedy{do.advice + " If it is gone for good:", Action{"cluster", "remove", id, "--execute"}, RemoveNode, id}
 	case !canLeave(false):
@@ -65,11 +66,12 @@ func (o *Overview) judgeDown(j *judge, c *census, n *Node) {
 	j.bad(do, "node %d (%s) can't be reached", n.ID, n.Address)
 }
 
-// judgeHeadless advises about metadata without a leader. Only a leader lists the voters, so it
-// goes by their usual number.
+// checkMetadataLeader reports a metadata quorum without a leader. Only a leader lists the voters, so the
+// check assumes their usual number.
 func (o *Overview) judgeHeadless(j *judge) {
 	up, down := o.ids(true), o.ids(false)
-	advice := "Most nodes run, so they should elect one within seconds. If this stays, start the others, check the network between them, and look at their logs."
+	advice := "A majority of nodes is up, so they should elect one within seconds. If this persists, start the others, " +
+		"and check the network and the nodes' logs."
 	if o.OneAddress() {
 		advice = "Start the nodes that are down."
 	} else if len(up) > 0 && len(down) >= min((len(o.nodes)+1)/2, 3) {

@@ -74,8 +74,8 @@ func without(nodes, except []int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(nodes), func(id int32) bool { return slices.Contains(except, id) })
 }
 
-// outage returns why a partition has no leader, and the nodes at fault. A cause whose remedy loses
-// nothing comes first.
+// outage returns why a partition has no leader, and the nodes at fault. A cause that can be fixed without
+// data loss comes first.
 func (o *Overview) outage(topic string, p *kmsg.MetadataResponseTopicPartition) (outage, []int32) {
 	v, m := o.voteless(topic, p.Partition, p.Replicas), o.move(topic, p.Partition)
 	says := func(cause adminapi.Cause) bool {
@@ -103,8 +103,8 @@ type census struct {
 	// lost while another only restarts, so no command may give up both.
 	byDown  map[string]*affected
 	lacking affected
-	// Of the partitions that lack a replica and have a leader: the node is down or has the replica
-	// closed, or its disk is full, or neither.
+	// These classify the under-replicated partitions that have a leader: the node is down or has closed
+	// the replica, its disk is full, or neither.
 	absent, full, catchUp affected
 	few                   Named // topics with fewer than three replicas
 	growing               Named // see Overview.grows
@@ -180,7 +180,7 @@ func (o *Overview) judgeLeaderless(j *judge, c *census) {
 	}
 }
 
-// judgeOutage adds the fault of partitions that lack a leader for the same reason.
+// checkOutage adds one fault for all partitions that are leaderless for the same reason.
 func (o *Overview) judgeOutage(j *judge, why outage, a *affected) {
 	a.names.usersFirst()
 	nodes, do := nodesNamed(a.nodes), forPartitions("", a.names)
@@ -192,17 +192,19 @@ func (o *Overview) judgeOutage(j *judge, why outage, a *affected) {
 		o.offerUnclean(&do, a, " Only if that is lost for good,")
 	case replicasLost:
 		do.advice = fmt.Sprintf("They have no majority, because their replicas on %s are lost or can't be trusted.", nodes)
-		o.offerUnclean(&do, a, " If that stays,")
+		o.offerUnclean(&do, a, " If that persists,")
 	case cachedRecords:
-		do.advice = fmt.Sprintf("After a crash, write.caching needs all replicas for an election, because the last records may only be on %s: start what is down.", nodes)
+		do.advice = fmt.Sprintf("After a crash, write.caching needs all replicas for an election, because the last "+
+			"records may only be on %s: start what is down.", nodes)
 		if !o.headless {
-			do.advice += " Or give those records up, and unset this config once there are leaders:"
+			do.advice += " Or accept the loss of those records, and unset this config once there are leaders:"
 			for _, topic := range a.topics {
 				do.action = do.action.then("topic", "alter", topic, "--set", "unclean.leader.election.enable=true")
 			}
 		}
 	default:
-		do.advice = "Enough of their nodes run, so they should elect one within seconds. If this stays, check the network between the nodes, and look at their logs."
+		do.advice = "Enough of their nodes are up, so they should elect one within seconds. If this persists, check " +
+			"the network between the nodes, and look at their logs."
 		if o.troubles.recovering() {
 			do.advice = "Partitions that are being recovered get their leaders when that ends: see above."
 		}
@@ -210,8 +212,8 @@ func (o *Overview) judgeOutage(j *judge, why outage, a *affected) {
 	j.bad(do, "%s no leader, and can't be used: %s", a.names.counted("partition has", "partitions have"), a.names)
 }
 
-// offerUnclean adds the command that continues partitions without their majority, if the cluster
-// would take it. It must not touch partitions that have a better remedy.
+// offerUnclean suggests an unclean election for partitions that have lost their majority, if the cluster
+// would accept it. The command must not cover partitions that have a safer fix.
 func (o *Overview) offerUnclean(do *remedy, a *affected, condition string) {
 	if o.headless || !o.upgraded() {
 		return
@@ -265,8 +267,8 @@ func (c *census) judgeLacking(j *judge) {
 	j.bad(do, "%s a replica: %s", names.counted("partition lacks", "partitions lack"), names)
 }
 
-// judgeFew advises three replicas if there are nodes for them. It never advises two, because such
-// a partition stops when either node does.
+// checkReplicationFactor advises three replicas if there are nodes for them. It never advises two, because
+// such a partition stops when either node does.
 func (o *Overview) judgeFew(j *judge, topics Named) {
 	takers := o.takers()
 	if len(topics) == 0 || len(takers) < 3 {
@@ -276,6 +278,6 @@ func (o *Overview) judgeFew(j *judge, topics Named) {
 	if len(takers) < len(o.nodes) {
 		plan = append(plan, "--to", List(takers))
 	}
-	j.note(remedy{"Give them more:", append(plan, "|", "chronik", "reassign", "start", "--plan", "-", "--wait"), AddReplicas, topics[0]},
+	j.note(remedy{"Increase their replication factor:", append(plan, "|", "chronik", "reassign", "start", "--plan", "-", "--wait"), AddReplicas, topics[0]},
 		"%s fewer than 3 replicas, and can't be used while a node is down: %s", topics.counted("topic has", "topics have"), topics)
 }

@@ -89,7 +89,7 @@ func (a *agreement) judgeListeners(j *judge) {
 		if g.Common() {
 			say = j.bad
 			if len(metadata.Avoided(a.gaps)) > 0 {
-				meanwhile = " Until then only missing replicas go there, and other nodes lead where they can."
+				meanwhile = " Until then, only missing replicas are placed there, and other nodes are preferred as leaders."
 			}
 		}
 		setting := fmt.Sprintf("--kafka-addr '%s://HOST:PORT?name=%s'", cmp.Or(strings.ToLower(g.Protocol), "PROTOCOL"), g.Listener)
@@ -127,7 +127,7 @@ func (a *agreement) judgeConfigs(j *judge, nodes []*Node) {
 		if slices.Contains(config.AccessConfigs, name) {
 			say = j.bad
 		}
-		say(remedy{advice: "Give all nodes the same value, because clients get that of the node that serves them.", step: ShowNodes},
+		say(remedy{advice: "Set the same value on all nodes; otherwise behaviour depends on which node serves a client.", step: ShowNodes},
 			"the nodes differ in %s: %s", name, strings.Join(values, "; "))
 	}
 }

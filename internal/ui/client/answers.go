@@ -22,8 +22,7 @@ func Refusal(err error, message string) error {
 	return fmt.Errorf("%w: %s", err, message)
 }
 
-// refused is an error of Kafka's protocol whose general description gives way to the message that
-// came with it.
+// refused is a Kafka protocol error that prints the broker's message instead of the generic description.
 type refused struct {
 	code    *kerr.Error
 	message string
@@ -60,7 +59,7 @@ func changeAnswer(code int16, message *string, tags *kmsg.Tags) error {
 	return refusal
 }
 
-// Size formats a number of bytes for people.
+// Size formats a byte count in human-readable form.
 func Size(n int64) string {
 	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
 	f, i := float64(n), 0

@@ -27,7 +27,7 @@ func (a *Audit) Closed() bool {
 	return !slices.ContainsFunc(a.Findings, func(f Finding) bool { return f.Bad })
 }
 
-// Bad adds a fault and its remedy.
+// Bad adds a fault and its suggested action.
 func (a *Audit) Bad(do, what string, args ...any) {
 	a.Findings = append(a.Findings, Finding{Bad: true, What: fmt.Sprintf(what, args...), Do: do})
 }
@@ -47,7 +47,7 @@ func (s *Cluster) Audit(ctx context.Context) (*Audit, error) {
 	modes := map[string][]int32{}
 	for _, n := range o.nodes {
 		if !n.Sound() {
-			a.Note("Run the command again when it is back.", "node %d can't be reached, and was not looked at", n.ID)
+			a.Note("Run the command again when it is back.", "node %d can't be reached, and was not audited", n.ID)
 			continue
 		}
 		configs, err := s.SecurityConfigs(ctx, n.ID)
@@ -56,7 +56,7 @@ func (s *Cluster) Audit(ctx context.Context) (*Audit, error) {
 		}
 		ports := config.ParsePorts(configs[config.NodePorts])
 		if len(ports) == 0 {
-			a.Note("Upgrade it, and run the command again.", "node %d does not report the access to its ports", n.ID)
+			a.Note("Upgrade it, and run the command again.", "node %d does not report its ports' access settings", n.ID)
 		}
 		for _, p := range ports {
 			a.port(n.ID, p)
@@ -65,7 +65,8 @@ func (s *Cluster) Audit(ctx context.Context) (*Audit, error) {
 		modes[mode] = append(modes[mode], n.ID)
 		maps.Copy(super, auth.ParseSuperUsers(configs[config.SuperUsers]))
 		if strings.EqualFold(configs[config.AllowWithoutACL], "true") {
-			a.Note("Set allow.everyone.if.no.acl.found to false once each topic has the ACLs that it needs.", "on node %d every client may use the topics and groups that no ACL covers", n.ID)
+			a.Note("Set allow.everyone.if.no.acl.found to false once each topic has the ACLs that it needs.",
+				"on node %d every client may use the topics and groups that no ACL covers", n.ID)
 		}
 	}
 	a.Cluster, a.SuperUsers = o.cluster, slices.Sorted(maps.Keys(super))
@@ -87,8 +88,8 @@ func AuthorizerMode(configs map[string]string) string {
 	return config.AuthorizerOff
 }
 
-// SecurityConfigs returns the configs of a node about logins and permissions. The super users are
-// those of the cluster and those that the node was started with.
+// SecurityConfigs returns a node's authentication and authorization configs. The super users are those of
+// the cluster and those that the node was started with.
 func (s *Cluster) SecurityConfigs(ctx context.Context, node int32) (map[string]string, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.IncludeSynonyms = true
@@ -117,63 +118,65 @@ func (s *Cluster) SecurityConfigs(ctx context.Context, node int32) (map[string]s
 	return values, nil
 }
 
-// port judges the access to a port of a node.
+// port audits access to one of a node's ports.
 func (a *Audit) port(node int32, p config.Port) {
 	what := fmt.Sprintf("node %d: any program that reaches %s", node, p.Addr)
-	const login = "Use a listener with a login and TLS: sasl_ssl:// or ssl:// before the address in --kafka-addr. docs/security.md has the steps."
+	const login = "Use a listener with authentication and TLS: sasl_ssl:// or ssl:// before the address in " +
+		"--kafka-addr. docs/security.md has the steps."
 	if p.TrustsLocal() {
 		a.Note("Start the node with --trust-local=false.",
 			"node %d: %s (--admin-addr) trusts programs on the node's machine, and so the clients of a proxy there", node, p.Addr)
 	}
 	switch {
 	case p.Name == config.PeerPort && p.Who == config.ForEveryone:
-		a.Bad("Start every node with --certs-dir, and without --peer-tls=optional.", "%s (--raft-addr) can join the cluster as a node, and read everything", what)
+		a.Bad("Start every node with --certs-dir, and without --peer-tls=optional.",
+			"%s (--raft-addr) can join the cluster as a node, and read everything", what)
 	case p.Name == config.PeerPort:
 	case p.Name == config.AdminPort && p.Who == config.ForEveryone && !p.Local():
 		a.Bad("Start the node with --metrics-access users, and with --certs-dir.", "%s (--admin-addr) can read metrics, which name topics and groups", what)
 	case p.Name == config.ConsolePort && p.Who == config.ForEveryone && !p.Local():
-		a.Bad("Start the node with --console-access users, and with --certs-dir.", "%s (--admin-addr) can use the console without a login", what)
+		a.Bad("Start the node with --console-access users, and with --certs-dir.", "%s (--admin-addr) can use the console without authentication", what)
 	case p.Name == config.RegistryPort && p.Who == config.ForEveryone && !p.Local():
-		a.Bad("Start the node with --schema-registry-access users, and with --certs-dir.", "%s (--schema-registry-addr) can use the schema registry without a login", what)
+		a.Bad("Start the node with --schema-registry-access users, and with --certs-dir.",
+			"%s (--schema-registry-addr) can use the schema registry without authentication", what)
 	case p.Name == config.HTTPPort && p.Who == config.ForEveryone && !p.Local():
-		a.Bad("Start the node with --http-access users, and with --certs-dir.", "%s (--http-addr) can write and read records without a login", what)
+		a.Bad("Start the node with --http-access users, and with --certs-dir.", "%s (--http-addr) can write and read records without authentication", what)
 	case p.Name == config.AdminPort, p.Name == config.ConsolePort, p.Name == config.RegistryPort, p.Name == config.HTTPPort:
 	case p.Local() && (p.Who == config.ForEveryone || !p.TLS):
 		a.Note("", "node %d: programs on its own machine can use the listener %s at %s without a certificate", node, p.Name, p.Addr)
 	case p.Who == config.ForEveryone:
-		a.Bad(login, "%s can use the listener %s without a login", what, p.Name)
+		a.Bad(login, "%s can use the listener %s without authentication", what, p.Name)
 	case !p.TLS:
 		a.Bad(login, "node %d: connections to %s (listener %s) are not encrypted", node, p.Addr, p.Name)
 	}
 }
 
-// permissions judges whether ACLs apply, and lists the super users. modes has the nodes for each
-// mode.
+// permissions audits the authorization mode, and lists the super users. modes has the nodes for each mode.
 func (a *Audit) permissions(modes map[string][]int32) {
 	if nodes := modes[config.AuthorizerOff]; len(nodes) > 0 {
 		a.Bad("Write ACLs, and enforce them: docs/security.md has the steps.", "ACLs are off: every client that may connect may do everything")
 	}
 	if nodes := modes[config.AuthorizerTrial]; len(nodes) > 0 {
-		a.Bad("chronik acl mode enforce", "ACLs are on trial: refusals are only logged")
+		a.Bad("chronik acl mode enforce", "ACLs are in trial mode: denials are only logged")
 	}
 	for _, who := range a.SuperUsers {
 		if who == auth.Anonymous {
-			a.Bad("Take it out of super.users.", "every client without a login is a super user (%s)", who)
+			a.Bad("Remove it from super.users.", "every unauthenticated client is a super user (%s)", who)
 			continue
 		}
 		a.Note("", "%s is a super user, and may do everything", who)
 	}
 }
 
-// Certificates judges when the certificates of listeners end, by the addresses of the nodes.
+// Certificates audits the expiry times of listener certificates, which are keyed by node address.
 func (a *Audit) Certificates(ends map[string]time.Time, now time.Time) {
 	const renew = "Renew it: chronik cert node ID HOST, and copy the files. The node needs no restart."
 	for _, addr := range slices.Sorted(maps.Keys(ends)) {
 		switch left := ends[addr].Sub(now); {
 		case left < 14*24*time.Hour:
-			a.Bad(renew, "the certificate at %s ends on %s", addr, ends[addr].UTC().Format(time.DateOnly))
+			a.Bad(renew, "the certificate at %s expires on %s", addr, ends[addr].UTC().Format(time.DateOnly))
 		case left < 60*24*time.Hour:
-			a.Note(renew, "the certificate at %s ends on %s", addr, ends[addr].UTC().Format(time.DateOnly))
+			a.Note(renew, "the certificate at %s expires on %s", addr, ends[addr].UTC().Format(time.DateOnly))
 		}
 	}
 }

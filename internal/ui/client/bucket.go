@@ -20,7 +20,7 @@ import (
 type Bucket struct{ adminapi.BucketStatus }
 
 // ErrNoBucket is the answer of a cluster that does not describe a bucket.
-var ErrNoBucket = errors.New("the cluster has no bucket, or you may not describe the cluster: start all nodes with --remote-url")
+var ErrNoBucket = errors.New("the cluster has no object storage, or you may not describe the cluster: start all nodes with --remote-url")
 
 // DescribeBucket asks the cluster about its bucket.
 func (s *Cluster) DescribeBucket(ctx context.Context) (*Bucket, error) {
@@ -46,7 +46,7 @@ func (s *Cluster) Execute(ctx context.Context, cmd adminapi.BucketCommand) error
 	return err
 }
 
-var errNoPreview = errors.New("the cluster can't preview a restore: it has no bucket, or runs release 0.5.0 or earlier")
+var errNoPreview = errors.New("the cluster can't preview a restore: it has no object storage, or runs release 0.5.0 or earlier")
 
 // PreviewRestore returns what retention would delete of the topic that cmd restores. With an error
 // the result is incomplete.
@@ -71,7 +71,8 @@ func (b *Bucket) Summary() string {
 	} else if b.Unlisted != "" {
 		last = "the backups are unknown"
 	}
-	return fmt.Sprintf("%s in the bucket; %s only on the nodes, of which %s wait for their upload; %s", Size(b.InBucket), Size(b.OnlyLocal), Size(b.Waiting), last)
+	return fmt.Sprintf("%s in the bucket; %s only on the nodes, of which %s wait for their upload; %s", Size(b.InBucket),
+		Size(b.OnlyLocal), Size(b.Waiting), last)
 }
 
 // maxGapTopics bounds the topics that BucketProblems names.
@@ -102,16 +103,17 @@ func BucketProblems(u adminapi.BucketUsage) []string {
 // intervals a backup may be complete.
 const lateUploads, lateBackup = 15 * time.Minute, time.Hour
 
-// judge adds the findings about a bucket, which may be nil.
+// check adds the findings about object storage. The receiver may be nil.
 func (b *Bucket) judge(j *judge) {
 	if b == nil {
 		return
 	}
 	for _, p := range BucketProblems(b.BucketUsage) {
-		j.bad(remedy{advice: "The work goes on by itself once the cause is gone."}, "work in the bucket fails: %s", p)
+		j.bad(remedy{advice: "They resume automatically once the cause is fixed."}, "object storage operations are failing: %s", p)
 	}
 	if late := time.Duration(b.Overdue) * time.Second; late > lateUploads {
-		j.bad(remedy{advice: "Check the store, the network and " + config.RemoteCopyRate + ", before the disks fill."}, "uploads have been behind for %v", late)
+		j.bad(remedy{advice: "Check the object store, the network and " + config.RemoteCopyRate + ", before the disks fill."},
+			"uploads have been behind for %v", late)
 	}
 	if b.Restoring > 0 {
 		j.bad(remedy{advice: "Each serves clients once it has its records."}, "partitions that are being restored: %d", b.Restoring)
@@ -121,7 +123,7 @@ func (b *Bucket) judge(j *judge) {
 	switch age := time.Since(done.Began); {
 	case n > 0 && b.Backups[n-1].State == objformat.Failed:
 		last := b.Backups[n-1]
-		j.bad(remedy{advice: "Remove the cause, and make another with chronik backup create."}, "backup %s has failed: %s", last.Name, last.Note)
+		j.bad(remedy{advice: "Fix the cause, and run chronik backup create again."}, "backup %s has failed: %s", last.Name, last.Note)
 	case ok && b.Interval > 0 && (age-lateBackup)/2 > config.Milliseconds(b.Interval):
 		j.bad(remedy{advice: "See what the next one waits for:", action: Action{"backup", "list"}}, "the last backup is %v old", age.Round(time.Minute))
 	}

@@ -45,11 +45,11 @@ func (o *Overview) Claim(node int32) (_ adminapi.Claim, waits bool) {
 	return claim, true
 }
 
-// judgeClaim adds the finding about a node that waits.
+// checkClaim adds the finding about a node that is waiting to rejoin with an empty disk.
 func judgeClaim(j *judge, c adminapi.Claim) {
 	do := remedy{advice: "If the old disk is only unmounted, stop the node and mount it. Start all other nodes.", step: ShowNodes}
 	if c.Needed > 0 {
-		do.advice += " If the disk is lost and this stays, give it up, with the records that only it had:"
+		do.advice += " If the disk is lost and this persists, abandon it, which loses the records that existed only there:"
 		do.action = Action{"cluster", "abandon-disk", fmt.Sprint(c.Node), "--execute"}
 	}
 	j.bad(do, "node %d waits with an empty disk, because its old one can't be retired: %s", c.Node, c.Why)

@@ -1,7 +1,7 @@
-// Package client asks a running cluster about its state, finds problems and their remedies, and
-// carries out changes. It uses Kafka's protocol, with the permissions of the client that it is
-// given. The command line shows the answers as tables, the console as pages, and both as the same
-// JSON.
+// Package client is the admin client that the command line and the console share. It queries a running
+// cluster, diagnoses problems, suggests actions and applies changes. It uses the Kafka protocol, with the
+// permissions of the client that it is given. The command line renders the results as tables, the console
+// as pages, and both as the same JSON.
 package client
 
 import (
@@ -23,8 +23,8 @@ type Cluster struct {
 	Clock clock.Clock
 	// Zone is the time zone of times without one, nil for this machine's.
 	Zone *time.Location
-	// Note takes remarks about an answer, which is valid without them. An empty text is no remark.
-	// It may be called again with the same one.
+	// Note receives informational messages that do not invalidate a result. An empty text means no
+	// message. The same message may be passed more than once.
 	Note func(text string)
 }
 

@@ -113,8 +113,8 @@ func (of Owner) String() string {
 	return "broker:" + of.Name
 }
 
-// FromTyped turns values as people type them, such as 7d and 1GB, into Kafka's. It leaves configs
-// alone that it does not know, for clusters that know more.
+// FromTyped converts human-readable values, such as 7d and 1GB, to Kafka's format. Unknown configs pass
+// through unchanged, because the cluster may know them.
 func (s *Cluster) FromTyped(table *config.Table, values map[string]*string) error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(values)) {

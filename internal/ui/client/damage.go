@@ -8,10 +8,11 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// damageAdvice is the advice for damaged records.
-const damageAdvice = "Nodes repair them from other replicas, if there are any. If this stays, look at their logs: docs/damage.md has the steps."
+// damageAdvice is the advice for corrupt records.
+const damageAdvice = "Nodes repair them from other replicas, if there are any. If this persists, check their logs: " +
+	"docs/damage.md has the steps."
 
-// damage names the replicas with known damage, and is empty if there are none. It leaves out topics
+// damage names the replicas with known corruption, and is empty if there are none. It leaves out topics
 // that the user may not describe, and nodes of an earlier release.
 func (o *Overview) damage() string {
 	var replicas Named
@@ -27,12 +28,12 @@ func (o *Overview) damage() string {
 	if len(replicas) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s damaged records: %s", replicas.counted("replica has", "replicas have"), replicas)
+	return fmt.Sprintf("%s corrupt records: %s", replicas.counted("replica has", "replicas have"), replicas)
 }
 
-// lastSound names the damaged partitions whose only sound replica is on a node, or on any node if
-// it is -1. Replicas of an earlier release do not count as sound: if they are damaged too, a wait
-// for the repair would never end.
+// lastIntact names the corrupt partitions whose only intact replica is on a node, or on any node if it is
+// -1. Replicas of an earlier release do not count as intact: if they are corrupt too, a wait for the
+// repair would never end.
 func (o *Overview) lastSound(node int32) (names Named) {
 	damaged := map[record.TopicPartition][]int32{}
 	for _, n := range o.nodes {

@@ -175,8 +175,8 @@ func sortBy[T any](rows []T, key func(T) string) {
 // others. Its error names the groups that are in neither list.
 type describer func(ctx context.Context, names []string) (found []GroupDetail, others []string, err error)
 
-// isolatingRefusals keeps a refusal from failing other groups than its own. kadm gives up a whole
-// request at the first one, for example at a member's topic that the user may not describe.
+// isolatingRefusals keeps one group's authorization error from failing the other groups. kadm aborts the
+// whole request at the first such error, for example on a member's topic that the user may not describe.
 func (describe describer) isolatingRefusals(ctx context.Context, names []string) ([]GroupDetail, []string, error) {
 	found, others, err := describe(ctx, names)
 	refusal, refused := errors.AsType[*kadm.AuthError](err)
@@ -350,7 +350,8 @@ func describedConsumers(g kadm.DescribedConsumerGroup, committed kadm.OffsetResp
 	}
 	for _, t := range all.Sorted() {
 		for _, p := range t.Partitions {
-			row := PartitionLag{Topic: t.Topic, Partition: p, Committed: -1, End: -1, Lag: record.UnknownLag, Member: owner[record.TopicPartition{Topic: t.Topic, Partition: p}]}
+			row := PartitionLag{Topic: t.Topic, Partition: p, Committed: -1, End: -1, Lag: record.UnknownLag,
+				Member: owner[record.TopicPartition{Topic: t.Topic, Partition: p}]}
 			if o, ok := committed.Lookup(t.Topic, p); ok {
 				row.Committed = o.At
 			}
@@ -412,7 +413,7 @@ type Reader struct {
 	Unknown    int   `json:"unknown,omitempty"`
 }
 
-const groupsMissing = "some groups are missing, because not every node answers"
+const groupsMissing = "some groups are missing, because not every node responds"
 
 // readersAtOnce is how many groups one request asks for.
 const readersAtOnce = 500

@@ -46,7 +46,8 @@ func (s *Cluster) OpenProducers(ctx context.Context, topic string, partitions []
 				for _, a := range p.ActiveProducers {
 					if a.CurrentTxnStartOffset >= 0 {
 						last := time.UnixMilli(a.LastTimestamp)
-						out = append(out, OpenTransaction{t.Topic, p.Partition, a.CurrentTxnStartOffset, a.ProducerID, last.UTC().Format(time.RFC3339), int16(a.ProducerEpoch), a.CoordinatorEpoch, last})
+						out = append(out, OpenTransaction{t.Topic, p.Partition, a.CurrentTxnStartOffset, a.ProducerID,
+							last.UTC().Format(time.RFC3339), int16(a.ProducerEpoch), a.CoordinatorEpoch, last})
 					}
 				}
 			}

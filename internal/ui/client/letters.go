@@ -11,14 +11,14 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// errNoLettersStatus stands for the answer of Kafka, or of a node of release 0.4.0.
+// errNoDeadLetterStatus stands for the answer of Kafka, or of a node of release 0.4.0.
 var errNoLettersStatus = errors.New("the node does not report on dead letters")
 
 func (s *Cluster) lettersStatus(ctx context.Context, q adminapi.LettersQuery) (*adminapi.LettersStatus, error) {
 	return describeTagged[adminapi.LettersStatus](ctx, s, adminapi.LettersTag, q, errNoLettersStatus)
 }
 
-// addLetterStatuses adds a status to share groups for each topic whose dead letters can't be
+// addDeadLetterStatuses adds a status to share groups for each topic whose dead letters can't be
 // written.
 func (s *Cluster) addLetterStatuses(ctx context.Context, groups []GroupDetail) {
 	jobs := map[string][]string{}
@@ -45,7 +45,7 @@ func (s *Cluster) addLetterStatuses(ctx context.Context, groups []GroupDetail) {
 	}
 }
 
-// letters names the groups whose dead letters no ACL applies to.
+// deadLetters reports the groups whose dead-letter writes are not subject to ACLs.
 func (a *Audit) letters(ctx context.Context, s *Cluster) error {
 	status, err := s.lettersStatus(ctx, adminapi.LettersQuery{Unchecked: true})
 	if errors.Is(err, errNoLettersStatus) {
@@ -58,7 +58,7 @@ func (a *Audit) letters(ctx context.Context, s *Cluster) error {
 	for _, group := range slices.Sorted(maps.Keys(status.Unchecked)) {
 		topic := status.Unchecked[group]
 		again := fmt.Sprintf("chronik config alter %s --set %s", Quoted("group:"+group), Quoted(config.DeadLetterTopic+"="+topic))
-		a.Note("If they belong there, run this as a user who may read the jobs and write the letters: "+again,
+		a.Note("If they belong there, run this as a user who may read the jobs and write to the dead-letter topic: "+again,
 			"no ACL applies to the dead letters that group %q sends to %q, because an earlier release has stored that config", group, topic)
 	}
 	return nil

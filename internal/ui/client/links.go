@@ -18,7 +18,8 @@ import (
 // Link is the state of a link.
 type Link struct{ adminapi.LinkStatus }
 
-var errNoLinks = errors.New("the cluster tells nothing about links: give the brokers of the Chronik cluster that has the mirrors, and a user who may describe it")
+var errNoLinks = errors.New("the cluster reports no link information: connect to the Chronik cluster that has the " +
+	"mirror topics, as a user who may describe it")
 
 // DescribeLinks describes one link with its partitions or, for an empty name, all without them.
 func (s *Cluster) DescribeLinks(ctx context.Context, name string) ([]Link, error) {
@@ -74,7 +75,7 @@ func (l Link) State(m adminapi.MirrorStatus) string {
 	return string(m.Stage)
 }
 
-// LagTime returns a lag for people.
+// LagTime returns a lag for display.
 func LagTime(p adminapi.Progress) time.Duration {
 	return config.Milliseconds(p.LagMs).Truncate(time.Second)
 }
@@ -135,10 +136,13 @@ func (l Link) judge(j *judge) {
 		return fmt.Sprintf("link %s: the mirror %s", l.Name, all[0].Name)
 	}
 	if len(failed) > 0 {
-		j.bad(remedy{advice: "Its records stay readable. Delete the topic to copy it anew, or keep it with chronik link promote --force."}, "%s has failed: %s", which(failed), failed[0].Failure)
+		j.bad(remedy{advice: "Its records stay readable. Delete the topic to mirror it again, or keep it with chronik " +
+			"link promote --force."}, "%s has failed: %s", which(failed), failed[0].Failure)
 	}
 	if len(late) > 0 {
-		j.bad(remedy{advice: cmp.Or(late[0].Waits, "A first copy takes its time. Otherwise check the network and the link's rate.")}, "%s lags by %v", which(late), LagTime(late[0].Progress))
+		j.bad(remedy{advice: cmp.Or(late[0].Waits,
+			"Lag is expected during the initial copy. Otherwise check the network and the link's rate limit.")},
+			"%s lags by %v", which(late), LagTime(late[0].Progress))
 	}
 	if len(missed) > 0 {
 		j.note(remedy{}, "%s has missed %d offsets, which the source deleted before they were copied", which(missed), missed[0].Missed)

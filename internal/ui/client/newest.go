@@ -147,8 +147,8 @@ func (s *Cluster) Newest(ctx context.Context, q Newest) (*Found, error) {
 	return out, nil
 }
 
-// add adds records, and keeps a page of the newest. rest has, by partition, the offset of the
-// record that comes first among those that had no room.
+// add adds records, and keeps a page of the newest. rest has, by partition, the offset of the record that
+// comes first among those that did not fit.
 func (f *Found) add(q Newest, found []Clipped, rest map[int32]int64) {
 	direction := 1
 	if q.Forward {
@@ -233,7 +233,8 @@ func (s *Cluster) tails(ctx context.Context, q Newest) (id kadm.TopicID, out []*
 			unread[p.Partition] = err
 			continue
 		}
-		t := &tail{partition: p.Partition, leader: p.Leader, start: v.Starts[q.Topic][p.Partition].Offset, next: v.Ends[q.Topic][p.Partition].Offset, at: math.MaxInt64}
+		t := &tail{partition: p.Partition, leader: p.Leader, start: v.Starts[q.Topic][p.Partition].Offset,
+			next: v.Ends[q.Topic][p.Partition].Offset, at: math.MaxInt64}
 		if !bounded && q.Position != (Position{}) {
 			at, _ = q.Position.In(Extent{Start: t.start, End: t.next}, later[p.Partition].Offset, s.now())
 			bounded = true
@@ -341,7 +342,8 @@ func (s *Cluster) fetch(ctx context.Context, name string, id kadm.TopicID, t *ta
 	}
 	fetched := resp.(*kmsg.FetchResponse)
 	if len(fetched.Topics) != 1 || len(fetched.Topics[0].Partitions) != 1 {
-		return nil, 0, fmt.Errorf("%s-%d: %w", name, t.partition, cmp.Or(kerr.ErrorForCode(fetched.ErrorCode), errors.New("the broker's answer says nothing about it")))
+		return nil, 0, fmt.Errorf("%s-%d: %w", name, t.partition, cmp.Or(kerr.ErrorForCode(fetched.ErrorCode),
+			errors.New("it is missing from the broker's response")))
 	}
 	got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: at, Topic: name, Partition: t.partition, IsolationLevel: level},
 		&fetched.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)

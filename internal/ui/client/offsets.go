@@ -53,7 +53,7 @@ func (s *Cluster) Seeker(ctx context.Context, group string, share bool) (g Seeke
 	}
 	switch {
 	case g.Shared:
-		s.Note("a share group gets all records from its new offsets on, also those that it has finished")
+		s.Note("a share group receives all records from its new offsets on, including those that it has already finished")
 	case len(g.Offsets) == 0 && !s.mayExist(ctx, group):
 		if g.Shared = share; !share {
 			if g.Shared, err = s.hasShareConfigs(ctx, group); err != nil {
@@ -171,8 +171,8 @@ func (s *Cluster) Seek(ctx context.Context, g Seeker, rows []Seek) error {
 	return err
 }
 
-// PlanSeekTo is PlanSeek for given offsets, of which those of some topics and partitions count, or
-// all. An offset beyond the end of its log is an error.
+// PlanSeekTo is PlanSeek for explicit offsets, optionally filtered by topic and partition. An offset
+// beyond the log end is an error.
 func (s *Cluster) PlanSeekTo(ctx context.Context, g Seeker, topics []string, partitions []int32, to kadm.Offsets) ([]Seek, error) {
 	for _, topic := range topics {
 		if len(to[topic]) == 0 {
@@ -198,7 +198,8 @@ func (s *Cluster) PlanSeekTo(ctx context.Context, g Seeker, topics []string, par
 		for i, row := range planned {
 			at := to[t.Topic][row.Partition].At
 			if end := ends.All[i].At; at > end {
-				return nil, fmt.Errorf("%s-%d: offset %d is beyond the end, which is %d. Offsets of another cluster don't fit: use --to with a time", t.Topic, row.Partition, at, end)
+				return nil, fmt.Errorf("%s-%d: offset %d is beyond the end, which is %d. Offsets of another cluster "+
+					"don't fit: use --to with a time", t.Topic, row.Partition, at, end)
 			}
 			if at < row.To {
 				s.Note(fmt.Sprintf("%s-%d: offset %d is deleted, so the group moves to the start, %d", t.Topic, row.Partition, at, row.To))

@@ -34,7 +34,7 @@ func (s *Cluster) Remove(ctx context.Context, id int32) error {
 // A removed node keeps its vote for a moment. DescribeQuorum then lists it as removedNode.
 const (
 	removedNode  = -1
-	removedVoter = "a removed node still has a vote on the cluster's metadata"
+	removedVoter = "a removed node is still a voter in the metadata quorum"
 )
 
 // Overview is the state of a cluster, as its nodes describe it by Kafka's protocol.
@@ -53,7 +53,7 @@ type Overview struct {
 	changing        map[record.TopicPartition][]int32 // the nodes that get a replica
 	// held has the replicas on the disk of each node, also those of topics that are hidden.
 	held map[int32][]kmsg.DescribeLogDirsResponseDirTopic
-	// reportsDamage has the nodes that mark damaged replicas in held. Earlier releases do not.
+	// reportsDamage has the nodes that mark corrupt replicas in held. Earlier releases do not.
 	reportsDamage []int32
 	troubles      troubles
 	// silent has the nodes that are up and have failed to describe their disks.
@@ -81,7 +81,8 @@ type Node struct {
 	Leads    int    `json:"leads"`
 	Replicas int    `json:"replicas"`
 	Draining bool   `json:"draining"`
-	// Sick is nil unless the node is sick. CutOff says that it is not Up, but answers clients (Diagnose).
+	// Sick is nil unless the node is degraded. CutOff means that it is network-partitioned: it is not Up,
+	// but responds to clients (Diagnose).
 	Sick   *adminapi.Sickness `json:"sick,omitempty"`
 	CutOff bool               `json:"cut_off,omitempty"`
 	// DiskSize and DiskFree are in bytes, 0 if unknown.
@@ -142,8 +143,8 @@ func (s *Cluster) Overview(ctx context.Context) (*Overview, error) {
 	if err := s.ListNodes(ctx, o); err != nil {
 		return nil, err
 	}
-	// A replica that is being added is not in sync. So the moves are listed before the topics and
-	// after them: one of the lists has each that counts.
+	// A replica that is being added is not in sync. So reassignments are listed both before and after the
+	// topics, which ensures that every relevant one is in one of the lists.
 	before, err := s.Moving(ctx, nil)
 	if err != nil {
 		return nil, err
@@ -192,7 +193,7 @@ func (s *Cluster) Overview(ctx context.Context) (*Overview, error) {
 	return o, nil
 }
 
-// ErrPartial refuses a verdict that depends on all topics.
+// ErrPartial is returned by a check that depends on all topics if some are hidden from the user.
 var ErrPartial = errors.New("the answer depends on topics that you may not describe. " +
 	"An administrator can allow that: chronik acl allow USER describe --topic '*'")
 
@@ -234,9 +235,10 @@ func (o *Overview) Holds(node int32) bool {
 	return n != nil && n.Replicas > 0
 }
 
-// ErrOneAddress refuses a verdict that depends on where the replicas are.
-var ErrOneAddress = errors.New("this address shows the cluster as one node (one-address mode), " +
-	"so the other nodes and their replicas are not judged: use the console, or a listener without that mode")
+// ErrOneAddress is returned by a check that depends on replica placement, which single-endpoint mode
+// hides.
+var ErrOneAddress = errors.New("this address shows the cluster as one node (single-endpoint mode), so the other nodes " +
+	"and their replicas are not checked: use the console, or a listener without that mode")
 
 // OneAddress says whether several nodes are shown as one. A single node always leads its metadata.
 func (o *Overview) OneAddress() bool { return len(o.nodes) == 1 && (o.unlisted || o.headless) }
@@ -364,7 +366,7 @@ func (s *Cluster) listUndecided(ctx context.Context, o *Overview, req *kmsg.Desc
 	}
 }
 
-// undecidedOf lists the undecided changes in an answer, for people.
+// undecidedOf lists the undecided changes in a response, for display.
 func undecidedOf(resp *kmsg.DescribeQuorumResponse) string {
 	if changes, err := adminapi.Get[[]string](&resp.UnknownTags, adminapi.UndecidedTag); err == nil {
 		return strings.Join(changes, ", ")
@@ -452,9 +454,10 @@ func (s *Cluster) listNodeConfigs(ctx context.Context, o *Overview) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for _, n := range o.nodes {
 		if n.Sound() {
-			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(n.ID),
-				ConfigNames: append([]string{config.Drain, config.PartitionBalance, config.NodeVersion, config.AuthorizerClass,
-					config.PartitionAbsence, config.LeaderThrottledRate, config.FollowerThrottledRate}, compared...)})
+			req.Resources = append(req.Resources,
+				kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(n.ID),
+					ConfigNames: append([]string{config.Drain, config.PartitionBalance, config.NodeVersion, config.AuthorizerClass,
+						config.PartitionAbsence, config.LeaderThrottledRate, config.FollowerThrottledRate}, compared...)})
 		}
 	}
 	o.addNodeConfigs(s.Client.RequestSharded(ctx, req))
@@ -509,7 +512,8 @@ func (s *Cluster) Configure(ctx context.Context, broker, name string, value *str
 	if value == nil {
 		c.Op = kmsg.IncrementalAlterConfigOpDelete
 	}
-	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: broker, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{c}}}
+	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker,
+		ResourceName: broker, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{c}}}
 	if len(s.Client.DiscoveredBrokers()) == 0 { // this is the client's first request
 		if _, err := s.Admin.BrokerMetadata(ctx); err != nil {
 			return err
@@ -529,5 +533,5 @@ func (s *Cluster) Configure(ctx context.Context, broker, name string, value *str
 		}
 		return nil
 	}
-	return errors.New("no node of the cluster takes the request")
+	return errors.New("no node accepted the request")
 }

@@ -61,8 +61,8 @@ func (s *Cluster) Moving(ctx context.Context, set kadm.TopicsSet) ([]Move, error
 	return s.listMoves(ctx, kmsg.NewPtrListPartitionReassignmentsRequest(), set)
 }
 
-// Targets returns the replicas that the partitions in set have once their moves have ended, also
-// behind one address. Kafka and nodes of an earlier release answer for moving partitions only.
+// Targets returns the replicas that the partitions in set have once their reassignments finish, even in
+// single-endpoint mode. Kafka and nodes of an earlier release answer for moving partitions only.
 func (s *Cluster) Targets(ctx context.Context, set kadm.TopicsSet) (map[record.TopicPartition][]int32, error) {
 	req := kmsg.NewPtrListPartitionReassignmentsRequest()
 	req.UnknownTags.Set(adminapi.AllPartitionsTag, nil)
@@ -143,9 +143,9 @@ func (r Move) Progress() string {
 	return fmt.Sprintf("%d%% of %s", r.Copied*100/r.Bytes, Size(r.Bytes))
 }
 
-// Stoppable returns the reason for which a node, or any node if it is -1, should not be stopped
-// now. remarks are about problems that do not end by waiting. The error is ErrPartial in place
-// of a yes that hidden topics could make wrong.
+// Stoppable returns the reason why a node, or any node if it is -1, should not be stopped now. remarks
+// lists problems that waiting does not solve. If the node looks safe to stop but hidden topics could
+// change that, the error is ErrPartial.
 func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err error) {
 	if node >= 0 && o.node(node) == nil && !o.OneAddress() {
 		return "", nil, fmt.Errorf("the cluster has no node %d", node)
@@ -176,9 +176,9 @@ func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err e
 		if !n.Up && n.ID != node {
 			return fmt.Sprintf("node %d can't be reached", n.ID), nil, nil
 		}
-		// Without a node the question may be that of a start probe, which must not wait for a sick one.
+		// Without a node the caller may be a startup probe, which must not wait for a degraded node.
 		if node >= 0 && n.ID != node && n.Sick != nil && n.Sick.ProbationMillis == 0 {
-			return fmt.Sprintf("node %d is sick", n.ID), nil, nil
+			return fmt.Sprintf("node %d is degraded", n.ID), nil, nil
 		}
 	}
 	switch {
@@ -189,11 +189,11 @@ func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err e
 	case slices.Contains(o.quorum, removedNode):
 		return removedVoter, nil, nil
 	case len(o.lagging) > 0 && !slices.Equal(o.lagging, []int32{node}):
-		return fmt.Sprintf("nodes %s lag behind with the cluster's metadata", List(o.lagging)), nil, nil
+		return fmt.Sprintf("nodes %s lag behind the metadata log", List(o.lagging)), nil, nil
 	case o.Partial:
 		return "", nil, ErrPartial
 	case len(o.silent) > 0 && !slices.Equal(o.silent, []int32{node}):
-		return fmt.Sprintf("nodes %s do not describe their disks", List(o.silent)), nil, nil
+		return fmt.Sprintf("nodes %s do not report their log directories", List(o.silent)), nil, nil
 	}
 	if o.OneAddress() { // no refusal, because start probes and upgrade scripts would wait for ever
 		return "", []string{ErrOneAddress.Error()}, nil
@@ -205,21 +205,23 @@ func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err e
 		return c.growth(), nil, nil
 	}
 	if last := o.lastSound(node); len(last) > 0 {
-		return fmt.Sprintf("%s being repaired from the only sound replica: %s", last.counted("partition is", "partitions are"), last), nil, nil
+		return fmt.Sprintf("%s being repaired from the only intact replica: %s", last.counted("partition is", "partitions are"), last), nil, nil
 	}
 	for _, s := range o.health.Sick {
 		if node < 0 && s.ProbationMillis == 0 {
-			remarks = append(remarks, fmt.Sprintf("node %d is sick: if you stop another node, clients depend on it again", s.Node))
+			remarks = append(remarks, fmt.Sprintf("node %d is degraded: if you stop another node, clients depend on it again", s.Node))
 		}
 	}
 	if what := o.damage(); what != "" {
 		remarks = append(remarks, what)
 	}
 	if len(few) > 0 {
-		remarks = append(remarks, fmt.Sprintf("%s fewer than three replicas, and can't be written while one of their nodes is down: %s", few.counted("partition has", "partitions have"), few))
+		remarks = append(remarks, fmt.Sprintf("%s fewer than three replicas, and can't be written while one of their "+
+			"nodes is down: %s", few.counted("partition has", "partitions have"), few))
 	}
 	if n := len(o.quorum); n > 0 && n < 3 && (node < 0 || slices.Contains(o.quorum, node)) {
-		remarks = append(remarks, fmt.Sprintf("%d nodes vote on the cluster's metadata: nothing can be created or changed while one of them is down", n))
+		remarks = append(remarks, fmt.Sprintf("the metadata quorum has %d voters: nothing can be created or changed "+
+			"while one of them is down", n))
 	}
 	return "", remarks, nil
 }
@@ -267,7 +269,8 @@ func (o *Overview) missing(t *kmsg.MetadataResponseTopic, p *kmsg.MetadataRespon
 func (o *Overview) BalanceState() placement.State {
 	var s placement.State
 	for _, n := range o.nodes {
-		s.Nodes = append(s.Nodes, placement.Node{ID: n.ID, Rack: n.Rack, Up: n.Up, Leaving: n.Draining, Avoided: o.Avoids(n.ID), DiskSize: n.DiskSize, DiskFree: n.DiskFree})
+		s.Nodes = append(s.Nodes, placement.Node{ID: n.ID, Rack: n.Rack, Up: n.Up, Leaving: n.Draining,
+			Avoided: o.Avoids(n.ID), DiskSize: n.DiskSize, DiskFree: n.DiskFree})
 	}
 	moves := map[record.TopicPartition]Move{}
 	for _, m := range o.Moving {

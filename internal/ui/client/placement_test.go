@@ -47,8 +47,8 @@ func TestUndescribedConfigsAreNotJudged(t *testing.T) {
 				Configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: config.NodeVersion, Value: version}}}}}}
 	}
 	for want, shards := range map[string][]kgo.ResponseShard{
-		"configs of nodes 2 were not judged": {{Err: io.EOF}, answer("2", kerr.RequestTimedOut.Code, nil)},
-		"different versions":                 {answer("2", 0, nil)}, // an earlier release
+		"configs of nodes 2 were not checked": {{Err: io.EOF}, answer("2", kerr.RequestTimedOut.Code, nil)},
+		"different versions":                  {answer("2", 0, nil)}, // an earlier release
 	} {
 		for _, shard := range shards {
 			o := &Overview{nodes: []*Node{{ID: 1, Up: true}, {ID: 2, Up: true}}}

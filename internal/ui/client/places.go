@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// Place is a position in one partition.
+// PartitionPosition is a position in one partition.
 type Place struct {
 	Partition int32
 	Log       Extent
@@ -21,11 +21,11 @@ type Place struct {
 	Inside    bool // false if the log ends before the position; at is then the end of the log
 }
 
-// Safe reports whether a command can delete or skip everything before the place without doing harm
-// if the position was a mistake.
+// Safe reports whether a command can delete or skip everything before the resolved offset without doing
+// harm if the position was a mistake.
 func (p Place) Safe() bool { return p.Inside || p.Log.Start == p.Log.End }
 
-// Places is one position in all partitions of a topic, in order.
+// TopicPosition is one position in all partitions of a topic, in order.
 type Places struct {
 	Topic, Text string
 	Pos         Position

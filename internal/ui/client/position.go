@@ -18,8 +18,8 @@ const (
 	topicWait  = time.Second
 )
 
-// settled looks up offsets, and repeats this while some fail with an error that passes. After
-// patience it returns the offsets with their errors.
+// settled looks up offsets, and retries while some fail with a transient error. Once patience has elapsed,
+// it returns the offsets with their errors.
 func settled(ctx context.Context, patience time.Duration, list func() (kadm.ListedOffsets, error)) (kadm.ListedOffsets, error) {
 	for began := time.Now(); ; {
 		listed, err := list()

@@ -16,7 +16,8 @@ func TestPositions(t *testing.T) {
 	log := Extent{Start: 100, End: 200}
 	for text, want := range map[string]int64{ // in this test, 150 is the first record at or after any time
 		"start": 100, "earliest": 100, "end": 200, "latest": 200, "120": 120, "200": 200, "7": 100, "0": 100,
-		"+10": 110, "+100": 200, "-10": 190, "-1000": 100, "@9000": 150, "1h": 150, "-2h30m": 150, "1970-01-01T00:00:05Z": 150, "1970-01-01": 150, "today": 150, "yesterday": 150, "2 hours ago": 150,
+		"+10": 110, "+100": 200, "-10": 190, "-1000": 100, "@9000": 150, "1h": 150, "-2h30m": 150, "1970-01-01T00:00:05Z": 150,
+		"1970-01-01": 150, "today": 150, "yesterday": 150, "2 hours ago": 150,
 	} {
 		p, err := ParsePosition(text, now)
 		if err != nil {
@@ -43,7 +44,8 @@ func TestPositions(t *testing.T) {
 			t.Errorf("the place of a record from the future is %d, inside %v", at, inside)
 		}
 	}
-	for _, text := range []string{"", "last week", "tomorrow", "@x", "@-5", "1.5", "+x", "2026-13-01", "2026-02-30", "18.12.2026", "2026-12-18T25:00", "12:00"} {
+	for _, text := range []string{"", "last week", "tomorrow", "@x", "@-5", "1.5", "+x", "2026-13-01", "2026-02-30",
+		"18.12.2026", "2026-12-18T25:00", "12:00"} {
 		if _, err := ParsePosition(text, now); err == nil {
 			t.Errorf("%q passed for a position", text)
 		}
@@ -55,9 +57,11 @@ func TestTimesAreInTheLocalZoneUnlessTheyNameOne(t *testing.T) {
 	berlin := time.FixedZone("CET", 3600)
 	now := time.Date(2026, 12, 22, 0, 30, 0, 0, berlin) // in UTC it is still the 21st
 	for text, want := range map[string]string{
-		"2026-12-18": "2026-12-17T23:00:00Z", "2026-12-18T15:00": "2026-12-18T14:00:00Z", "2026-12-18 15:00": "2026-12-18T14:00:00Z", "2026-12-18t15:00:01.5": "2026-12-18T14:00:01.5Z",
+		"2026-12-18": "2026-12-17T23:00:00Z", "2026-12-18T15:00": "2026-12-18T14:00:00Z",
+		"2026-12-18 15:00": "2026-12-18T14:00:00Z", "2026-12-18t15:00:01.5": "2026-12-18T14:00:01.5Z",
 		"today": "2026-12-21T23:00:00Z", "yesterday": "2026-12-20T23:00:00Z",
-		"2026-12-18T15:00Z": "2026-12-18T15:00:00Z", "2026-12-18T15:00:00+02:00": "2026-12-18T13:00:00Z", "2026-12-18 15:00 +0200": "2026-12-18T13:00:00Z", "now": "2026-12-21T23:30:00Z",
+		"2026-12-18T15:00Z": "2026-12-18T15:00:00Z", "2026-12-18T15:00:00+02:00": "2026-12-18T13:00:00Z",
+		"2026-12-18 15:00 +0200": "2026-12-18T13:00:00Z", "now": "2026-12-21T23:30:00Z",
 		"7d": "2026-12-14T23:30:00Z", "1w 1 day ago": "2026-12-13T23:30:00Z",
 	} {
 		p, err := ParsePosition(text, now)

@@ -14,7 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// QuotaKind is something that a quota bounds, by the name that people type and by Kafka's.
+// QuotaKind is a resource that a quota limits, with its command-line name and its Kafka name.
 type QuotaKind struct{ Name, Key, Unit string }
 
 // ConnectionQuota is the kind of quotas for addresses. The others are for users and client ids.
@@ -22,17 +22,17 @@ const ConnectionQuota = "connection_creation_rate"
 
 // QuotaKinds has all kinds of quotas.
 var QuotaKinds = []QuotaKind{
-	{"produce", "producer_byte_rate", "bytes a second"},
-	{"fetch", "consumer_byte_rate", "bytes a second"},
-	{"requests", "request_percentage", "percent of a processor's time"},
-	{"changes", "controller_mutation_rate", "partitions a second that are created or deleted"},
-	{"connections", ConnectionQuota, "new connections a second"},
+	{"produce", "producer_byte_rate", "bytes per second"},
+	{"fetch", "consumer_byte_rate", "bytes per second"},
+	{"requests", "request_percentage", "percent of one CPU"},
+	{"changes", "controller_mutation_rate", "partitions created or deleted per second"},
+	{"connections", ConnectionQuota, "new connections per second"},
 }
 
 // bytes says whether the quota is a number of bytes.
 func (k QuotaKind) bytes() bool { return strings.HasSuffix(k.Key, "_byte_rate") }
 
-// Format writes a value as people type it.
+// Format writes a value as users type it.
 func (k QuotaKind) Format(v float64) string {
 	if k.bytes() {
 		return config.FormatBytes(int64(v))
@@ -40,14 +40,14 @@ func (k QuotaKind) Format(v float64) string {
 	return strconv.FormatFloat(v, 'f', -1, 64)
 }
 
-// quotaTypes are the types of entities by the names that people type, with Kafka's.
+// quotaTypes pairs the command-line names of quota entity types with Kafka's.
 var quotaTypes = []struct{ name, key string }{{"user", "user"}, {"client", "client-id"}, {"ip", "ip"}}
 
 // Entity identifies the clients of a quota: names by Kafka's types. A name that is null stands for
 // all clients without a quota of their own.
 type Entity map[string]*string
 
-// String writes the entity as people type it, for example user:ann,client:*.
+// String writes the entity as users type it, for example user:ann,client:*.
 func (e Entity) String() string {
 	var who []string
 	for _, t := range quotaTypes {
@@ -67,7 +67,8 @@ func ParseEntity(s string) (Entity, error) {
 		kind, name, ok := strings.Cut(part, ":")
 		i := slices.IndexFunc(quotaTypes, func(t struct{ name, key string }) bool { return t.name == kind })
 		if !ok || name == "" || i < 0 {
-			return nil, fmt.Errorf("%q does not say whose quota it is: write user:NAME, client:ID, user:NAME,client:ID or ip:ADDRESS, with * for all others", part)
+			return nil, fmt.Errorf("%q is not a quota entity: write user:NAME, client:ID, user:NAME,client:ID or "+
+				"ip:ADDRESS, with * for the default", part)
 		}
 		key := quotaTypes[i].key
 		if _, twice := e[key]; twice {
@@ -128,7 +129,7 @@ func (s *Cluster) ParseQuota(k QuotaKind, text string) (float64, error) {
 
 func sizeOfRate(text string) string { return strings.TrimSuffix(strings.TrimSpace(text), "/s") }
 
-// Parse reads a value as people type it.
+// Parse reads a value as users type it.
 func (k QuotaKind) Parse(text string) (float64, error) {
 	if !k.bytes() {
 		v, err := strconv.ParseFloat(strings.TrimSuffix(text, "%"), 64)

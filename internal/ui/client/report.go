@@ -9,7 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// Finding is a fact that an operator should know, with its remedy.
+// Finding is a fact that an operator should know, with a suggested action.
 type Finding struct {
 	// Bad findings are faults. The others are advice.
 	Bad  bool   `json:"fault"`
@@ -74,7 +74,7 @@ func (f Finding) WithFlags(flags []string) Finding {
 	return f
 }
 
-// judge collects findings.
+// checker collects findings.
 type judge struct{ found []Finding }
 
 // bad adds a fault, and note a remark.
@@ -88,7 +88,7 @@ func (j *judge) add(bad bool, do remedy, what string) {
 	j.found = append(j.found, Finding{Bad: bad, What: what, Do: text, Advice: do.advice, Action: do.action, Step: do.step, Of: do.of})
 }
 
-// remedy is an action or an advice that solves the problem of a finding.
+// suggestion is an action or advice that solves the problem of a finding.
 type remedy struct {
 	advice string
 	action Action
@@ -135,7 +135,7 @@ func (n Named) String() string {
 }
 
 // usersFirst moves the partitions of internal topics to the end, so that a line names those that
-// people know.
+// users know.
 func (n Named) usersFirst() {
 	internal := func(name string) int { return strings.Count(name[:min(len(name), 2)], "__") }
 	slices.SortStableFunc(n, func(a, b string) int { return internal(a) - internal(b) })
@@ -149,14 +149,15 @@ func (n Named) counted(one, several string) string {
 	return fmt.Sprintf("%d %s", len(n), several)
 }
 
-// nearlyFull is from where on a full disk is a fault, in percent. Before that partitions move away,
-// if there is a place for them.
+// nearlyFull is the disk usage, in percent, that counts as a fault. Below it, partitions are moved away if
+// another node has capacity.
 const nearlyFull = 90
 
 // freeSpace is the advice for a full disk.
-const freeSpace = "Lower the retention of topics (chronik topic alter TOPIC --set retention.bytes=64MiB --set segment.bytes=16MiB --execute leaves 64 MiB in each partition), delete topics, or enlarge the disk. Never delete files by hand."
+const freeSpace = "Lower the retention of topics (chronik topic alter TOPIC --set retention.bytes=64MiB --set " +
+	"segment.bytes=16MiB --execute leaves 64 MiB in each partition), delete topics, or enlarge the disk. Never delete files by hand."
 
-// Report judges the state of the cluster.
+// Report evaluates the health of the cluster.
 func (o *Overview) Report() *Report {
 	r := &Report{Cluster: o.cluster, Nodes: o.nodes, Moving: len(o.Moving), Findings: []Finding{}}
 	j := &judge{found: r.Findings}
@@ -192,35 +193,38 @@ func (o *Overview) Report() *Report {
 	o.agreement.judgeListeners(j)
 	o.agreement.judgeConfigs(j, o.nodes)
 	if n := len(o.quorum); n == 2 || n > 0 && n < min(3, up) {
-		advice := "Add nodes: the third one makes it three by itself."
+		advice := "Add nodes: the quorum grows to three voters automatically when a third node joins."
 		if len(o.takers()) >= 3 {
-			advice = "More nodes get a vote within seconds."
+			advice = "More nodes become voters within seconds."
 		}
-		j.note(remedy{advice: advice}, "%d nodes vote on the cluster's metadata, and nothing can be created or changed while one of them is down", n)
+		j.note(remedy{advice: advice}, "the metadata quorum has %d voters, so nothing can be created or changed while "+
+			"one of them is down", n)
 	}
 	if o.headless {
 		o.judgeHeadless(j)
 	}
 	for _, n := range o.nodes {
 		if changes := o.undecided[n.ID]; changes != "" {
-			j.note(remedy{advice: "That is decided when the metadata has a leader again."}, "node %d has changes in its log that may still take place, although their clients were told of a timeout: %s", n.ID, changes)
+			j.note(remedy{advice: "That is decided when the metadata has a leader again."},
+				"node %d has changes in its log that may still take effect, although their clients received a timeout: %s", n.ID, changes)
 		}
 	}
 	if slices.Contains(o.quorum, removedNode) {
 		j.note(remedy{advice: "Wait before you stop another node:", action: Action{"cluster", "restart-ready", "--wait"}}, removedVoter)
 	}
 	if lagging := without(o.lagging, append(o.unsound(), removedNode)); len(lagging) > 0 {
-		j.bad(remedy{advice: "Look at the logs of these nodes."}, "nodes %s lag behind with the cluster's metadata", List(lagging))
+		j.bad(remedy{advice: "Look at the logs of these nodes."}, "nodes %s lag behind the metadata log", List(lagging))
 	}
 	o.judgeFew(j, c.few)
 	if o.Partial {
-		j.note(remedy{advice: "An administrator can allow that: chronik acl allow USER describe --topic '*'"}, "topics that you may not describe were not judged")
+		j.note(remedy{advice: "An administrator can allow that: chronik acl allow USER describe --topic '*'"},
+			"topics that you may not describe were not checked")
 	}
 	if o.OneAddress() {
 		j.note(remedy{}, "%v", ErrOneAddress)
 	}
 	if o.Paused {
-		j.note(remedy{action: Action{"cluster", "balance", "--resume"}, step: ResumeMoves}, "partitions do not move by themselves")
+		j.note(remedy{action: Action{"cluster", "balance", "--resume"}, step: ResumeMoves}, "automatic partition balancing is paused")
 	}
 	o.judgeMoves(j)
 	r.Findings = j.found
@@ -234,12 +238,13 @@ func (n *Node) full() string {
 	if n.DiskSize <= 0 || n.DiskFree >= config.DiskReserve {
 		return ""
 	}
-	return fmt.Sprintf("the disk of node %d is full (%s free), so the node takes no records from producers", n.ID, Size(n.DiskFree))
+	return fmt.Sprintf("the disk of node %d is full (%s free), so the node rejects produce requests", n.ID, Size(n.DiskFree))
 }
 
 func (o *Overview) judgeDisks(j *judge) {
 	if len(o.silent) > 0 {
-		j.note(remedy{advice: "Look at the logs of these nodes.", step: ShowNodes}, "the disks of nodes %s were not judged: the nodes do not describe them", List(o.silent))
+		j.note(remedy{advice: "Look at the logs of these nodes.", step: ShowNodes},
+			"the disks of nodes %s were not checked: the nodes do not report them", List(o.silent))
 	}
 	for _, n := range o.nodes {
 		if what := n.full(); what != "" {
@@ -262,8 +267,8 @@ func (o *Overview) judgeDisks(j *judge) {
 	}
 }
 
-// judgeRacks notices nodes without a rack beside others that have one: replicas are then spread
-// over racks that do not exist. It also notices mistyped racks for leaders.
+// checkRacks notices nodes without a rack beside others that have one: replicas are then spread over racks
+// that do not exist. It also notices mistyped racks for leaders.
 func (o *Overview) judgeRacks(j *judge) {
 	for _, rack := range o.health.UnknownRacks {
 		j.note(remedy{advice: "Correct leader.racks or default.leader.racks, which list the nodes' --rack with commas.", step: ShowNodes},
@@ -283,7 +288,7 @@ func (o *Overview) judgeRacks(j *judge) {
 func (o *Overview) judgeVersions(j *judge) {
 	if len(o.noConfigs) > 0 {
 		j.note(remedy{advice: "Look at the logs of these nodes.", step: ShowNodes},
-			"the versions and configs of nodes %s were not judged: the nodes do not describe them", List(o.noConfigs))
+			"the versions and configs of nodes %s were not checked: the nodes do not report them", List(o.noConfigs))
 	}
 	var versions []string
 	for _, n := range o.nodes {
@@ -295,6 +300,7 @@ func (o *Overview) judgeVersions(j *judge) {
 		for i := range versions {
 			versions[i] = OrDash(versions[i])
 		}
-		j.note(remedy{advice: "Finish the upgrade: new features wait until all nodes run the same release.", step: ShowNodes}, "the nodes run different versions: %s", strings.Join(versions, ", "))
+		j.note(remedy{advice: "Finish the upgrade: new features wait until all nodes run the same release.", step: ShowNodes},
+			"the nodes run different versions: %s", strings.Join(versions, ", "))
 	}
 }

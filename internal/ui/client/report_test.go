@@ -119,7 +119,7 @@ func TestDamageOfHiddenTopicsIsNotNamed(t *testing.T) {
 	for _, held := range o.held[1] {
 		held.Partitions[0].UnknownTags.Set(adminapi.DamagedTag, nil)
 	}
-	if got := o.damage(); got != "2 replicas have damaged records: short-0 on node 1, single-0 on node 1" {
+	if got := o.damage(); got != "2 replicas have corrupt records: short-0 on node 1, single-0 on node 1" {
 		t.Error(got)
 	}
 }

@@ -18,14 +18,15 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// RequeuedSuffix follows a group's name in that of its bookmark: a share group without members, whose
-// starts say how far the dead letters were queued again. Unlike committed offsets they never expire.
+// RequeuedSuffix is appended to a group's name to name its bookmark. The bookmark is a share group without
+// members, whose start offsets record how far the dead-letter queue has been requeued. Unlike committed
+// offsets, they never expire.
 const RequeuedSuffix = ".requeued"
 
 const (
 	// bookmarkEvery is how many jobs a run repeats at most after it was killed.
 	bookmarkEvery = 100
-	// maxSeenLetters bounds the letters that are remembered to recognise those that were written twice.
+	// maxSeenDeadLetters limits how many dead-letter records are remembered to detect duplicates.
 	maxSeenLetters = 100_000
 )
 
@@ -33,7 +34,7 @@ const (
 type Requeued struct {
 	Letters string           `json:"letters"` // their topic
 	Jobs    map[string]int64 `json:"jobs"`    // that are queued again, by topic
-	// Gone counts the letters that have no copy of a job that was deleted, or name a topic that the group
+	// Gone counts the dead letters that have no copy of a job that was deleted, or name a topic that the group
 	// does not read.
 	Gone int64 `json:"gone"`
 }
@@ -56,7 +57,7 @@ type requeuing struct {
 // and moves the bookmark. Without a producer it only counts them. The counts are valid after an error too.
 func (s *Cluster) Requeue(ctx context.Context, group string, producer *kgo.Client) (Requeued, error) {
 	r := requeuing{Cluster: s, Requeued: Requeued{Jobs: map[string]int64{}}, producer: producer, seen: map[letterOrigin]bool{}}
-	// Jobs that die again meanwhile have their letters behind these ends.
+	// Jobs that fail again during the run are dead-lettered after these end offsets.
 	ends, err := r.prepare(ctx, group)
 	if err == nil && producer != nil {
 		err = r.beginBookmark(ctx, ends)
@@ -72,13 +73,13 @@ func (s *Cluster) Requeue(ctx context.Context, group string, producer *kgo.Clien
 	return r.Requeued, err
 }
 
-// lacksPermission reports whether an error is a topic's refusal. A producer that may write to no topic
-// hears of the cluster instead.
+// lacksPermission reports whether an error is a topic authorization failure. A producer that may not write
+// to any topic gets a cluster authorization failure instead.
 func lacksPermission(err error) bool {
 	return errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed)
 }
 
-// prepare looks up the group, and the ends of its letters' topic.
+// prepare looks up the group and the end offsets of its dead-letter topic.
 func (r *requeuing) prepare(ctx context.Context, group string) (Places, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
@@ -87,7 +88,7 @@ func (r *requeuing) prepare(ctx context.Context, group string) (Places, error) {
 		return Places{}, err
 	}
 	if len(found) == 0 || found[0].Type != ShareGroup {
-		return Places{}, fmt.Errorf("%s is no share group: chronik group list --type share shows them", group)
+		return Places{}, fmt.Errorf("%s is not a share group: chronik group list --type share shows them", group)
 	}
 	r.group = found[0]
 	if r.Letters, err = r.GroupConfig(ctx, group, config.DeadLetterTopic); err != nil {
@@ -112,10 +113,10 @@ func (s *Cluster) configValue(ctx context.Context, of Owner, name string) (strin
 	return strings.TrimSpace(*set[0].Value), nil
 }
 
-var errLastLetter = errors.New("the later letters are for the next run")
+var errLastLetter = errors.New("later dead-letter records are left for the next run")
 
-// partition deals with the letters of one partition. The jobs are written one by one, so that the
-// bookmark is exact after any refusal.
+// partition requeues the dead-letter records of one partition. The jobs are written one by one, so that
+// the bookmark is exact after any rejected write.
 func (r *requeuing) partition(ctx context.Context, partition int32, log Extent) error {
 	marks, err := r.bookmark(ctx)
 	saved := max(marks[partition], log.Start)
@@ -133,7 +134,8 @@ func (r *requeuing) partition(ctx context.Context, partition int32, log Extent) 
 	if err := save(); err != nil { // No job is written without the permission for this.
 		return err
 	}
-	err = r.Scan(ctx, Newest{Topic: r.Letters, Partitions: []int32{partition}, Before: map[int32]int64{partition: next}, Forward: true}, func(letter *kgo.Record) error {
+	err = r.Scan(ctx, Newest{Topic: r.Letters, Partitions: []int32{partition}, Before: map[int32]int64{partition: next},
+		Forward: true}, func(letter *kgo.Record) error {
 		if letter.Offset >= log.End {
 			return errLastLetter
 		}
@@ -141,9 +143,10 @@ func (r *requeuing) partition(ctx context.Context, partition int32, log Extent) 
 			return err
 		}
 		if err := r.letter(ctx, letter); lacksPermission(err) {
-			return fmt.Errorf("the letter at offset %d of %s: %w", letter.Offset, PartitionName(r.Letters, partition), err)
+			return fmt.Errorf("the dead-letter record at offset %d of %s: %w", letter.Offset, PartitionName(r.Letters, partition), err)
 		} else if err != nil {
-			return fmt.Errorf("the letter at offset %d of %s: %w\nTo leave it out, run: chronik group seek %s --topic %s --partition %d --to %d --execute",
+			return fmt.Errorf("the dead-letter record at offset %d of %s: %w\nTo skip it, run: chronik group seek %s "+
+				"--topic %s --partition %d --to %d --execute",
 				letter.Offset, PartitionName(r.Letters, partition), err, Quoted(r.bookmarkName()), r.Letters, partition, letter.Offset+1)
 		}
 		if next = letter.Offset + 1; next-saved >= bookmarkEvery {
@@ -164,7 +167,8 @@ func (r *requeuing) steady(ctx context.Context) (context.Context, context.Cancel
 	return context.WithTimeout(context.WithoutCancel(ctx), r.Timeout)
 }
 
-// bookmark returns the offset of the first letter that was not queued, for the partitions that have one.
+// bookmark returns the offset of the first dead-letter record that was not requeued, for the partitions
+// that have one.
 func (r *requeuing) bookmark(ctx context.Context) (map[int32]int64, error) {
 	ctx, cancel := r.steady(ctx)
 	defer cancel()
@@ -181,8 +185,8 @@ func (r *requeuing) bookmark(ctx context.Context) (map[int32]int64, error) {
 	return marks, nil
 }
 
-// beginBookmark gives the bookmark its missing partitions all at once. The coordinator would let it begin
-// at the end of those that are left out.
+// beginBookmark initializes all missing partitions of the bookmark at once. The coordinator would start
+// any omitted partition at its end offset.
 func (r *requeuing) beginBookmark(ctx context.Context, all Places) error {
 	marks, err := r.bookmark(ctx)
 	starts := kadm.Offsets{}
@@ -207,7 +211,7 @@ func (r *requeuing) moveBookmark(ctx context.Context, partition int32, from, to 
 		return err
 	}
 	if marks[partition] > from {
-		return errors.New("another run queues the same letters, or the oldest were just deleted: run the command again later")
+		return errors.New("another run is requeuing the same records, or the oldest were just deleted: run the command again later")
 	}
 	starts := kadm.Offsets{}
 	starts.AddOffset(r.Letters, partition, to, -1)
@@ -225,10 +229,10 @@ func (r *requeuing) setBookmark(ctx context.Context, starts kadm.Offsets) error 
 }
 
 func (r *requeuing) aboutBookmark(err error) error {
-	return fmt.Errorf("group %s, which remembers the letters that were queued: %w", r.bookmarkName(), err)
+	return fmt.Errorf("group %s, which tracks the requeued records: %w", r.bookmarkName(), err)
 }
 
-// letter queues the job of a letter, if that is the group's.
+// deadLetter requeues the job in a dead-letter record, if the record belongs to the group.
 func (r *requeuing) letter(ctx context.Context, letter *kgo.Record) error {
 	from, headers, ok := readLetter(letter)
 	if !ok || from.group != r.group.Group || r.seen[from] {
@@ -240,7 +244,7 @@ func (r *requeuing) letter(ctx context.Context, letter *kgo.Record) error {
 	r.seen[from] = true
 	ctx, cancel := r.steady(ctx)
 	defer cancel()
-	// Whoever may write to the letters' topic must not reach other topics through this user.
+	// Whoever may write to the dead-letter topic must not reach other topics through this user.
 	if !slices.ContainsFunc(r.group.Partitions, func(p PartitionLag) bool { return p.Topic == from.topic && p.Partition == from.partition }) {
 		return r.leaveOut(ctx, from.topic)
 	}
@@ -265,8 +269,8 @@ func (r *requeuing) letter(ctx context.Context, letter *kgo.Record) error {
 	return nil
 }
 
-// leaveOut counts a letter whose topic the group's description lacks. It fails if the user may not see that
-// topic, because the bookmark would pass a letter that another user can queue.
+// leaveOut counts a dead-letter record whose topic is missing from the group's description. It fails if
+// the user may not see that topic, because the bookmark would skip a record that another user can requeue.
 func (r *requeuing) leaveOut(ctx context.Context, topic string) error {
 	_, err := r.Topic(ctx, topic)
 	if err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) && !errors.Is(err, kerr.InvalidTopicException) {
@@ -278,7 +282,8 @@ func (r *requeuing) leaveOut(ctx context.Context, topic string) error {
 
 var errFirstRecord = errors.New("one record is enough")
 
-// original returns the job of a letter without a copy, or nil if it is deleted.
+// original fetches the job of a dead-letter record that holds no copy. It returns nil if the job is
+// deleted.
 func (r *requeuing) original(ctx context.Context, from letterOrigin, died time.Time) (job *kgo.Record, err error) {
 	at := Newest{Topic: from.topic, Partitions: []int32{from.partition}, Before: map[int32]int64{from.partition: from.offset}, Forward: true}
 	err = r.Scan(ctx, at, func(rec *kgo.Record) error {
@@ -314,15 +319,15 @@ func (r *requeuing) writtenAfter(ctx context.Context, rec *kgo.Record, at time.T
 	return ahead.Milliseconds() > allowed, err
 }
 
-// letterOrigin names the job of a dead letter.
+// deadLetterOrigin names the job of a dead letter.
 type letterOrigin struct {
 	group, topic string
 	partition    int32
 	offset       int64
 }
 
-// readLetter returns a letter's origin, and the job's own headers. The cluster's headers come last, so
-// they win over those that a job has brought along.
+// readDeadLetter returns a dead-letter record's origin, and the job's own headers. The cluster's headers
+// come last, so they override the job's.
 func readLetter(letter *kgo.Record) (from letterOrigin, own []kgo.RecordHeader, ok bool) {
 	says := map[string]string{}
 	for _, h := range letter.Headers {

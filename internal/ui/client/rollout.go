@@ -70,7 +70,7 @@ type Rollout struct {
 
 // Objection is a reason against a Rollout.
 type Objection struct {
-	// Text has the reason and the remedy.
+	// Text has the reason and the suggested action.
 	Text string
 	// Passing says that the reason may go away by itself.
 	Passing bool

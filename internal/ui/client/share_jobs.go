@@ -55,8 +55,8 @@ func (s *Cluster) OrderWarnings(ctx context.Context, topic string) (warnings []s
 	groups, _ := s.Groups(ctx, nil, []string{ShareGroup}) // The change does not depend on the warning.
 	for _, r := range s.shareReaders(ctx, groups, topic, []int32{0}) {
 		if order, _ := s.GroupConfig(ctx, r.Group, config.ShareOrder); order == "key" {
-			warnings = append(warnings, fmt.Sprintf("Share group %q works off %s in the order of each key. "+
-				"With more partitions, a key's new jobs can overtake its unfinished ones.", r.Group, topic))
+			warnings = append(warnings, fmt.Sprintf("Share group %q consumes %s with per-key ordering. With more "+
+				"partitions, a key's new jobs can overtake its unfinished ones.", r.Group, topic))
 		}
 	}
 	return warnings

@@ -14,18 +14,18 @@ import (
 
 // queueLimits explains the bounds that keep records from a share group, by the names of share.Limit.
 var queueLimits = map[string]string{
-	"locks": "the workers hold as many jobs as " + config.ShareMaxLocks + " allows. If that lasts, let them answer sooner, or raise it",
-	"retries": "too many jobs wait for a retry, so only the oldest are delivered. " +
-		"Mend the cause of the failures, or lower " + config.ShareRedeliveryDelay,
+	"locks":   "the workers hold as many jobs as " + config.ShareMaxLocks + " allows. If that persists, have them acknowledge sooner, or raise it",
+	"retries": "too many jobs wait for a retry, so only the oldest are delivered. Fix the cause of the failures, or lower " + config.ShareRedeliveryDelay,
 	"letters": "too many dead letters wait to be written, so only the oldest jobs are delivered. chronik cluster status says why they wait",
-	"memory": "the partition's memory for share groups is full, and this group has used up its part. " +
-		"Mend the groups that have many retries or dead letters, or delete those that are not used",
+	"memory": "the partition's memory for share groups is full, and this group has used up its budget. Fix the groups " +
+		"that have many retries or dead letters, or delete those that are not used",
 	"waiting": "so many jobs wait for their time or key that those behind them are late. None is lost. " +
 		"Use a topic with more partitions, or one of its own for the jobs that wait long",
-	"decoding": "a batch can't be decoded, so the jobs behind it are late. Give the nodes more memory, or pass it with chronik group seek",
-	"failover": "a leader has failed, so the older jobs wait until its locks have ended (" + config.ShareLockDuration + "). That passes by itself",
+	"decoding": "a batch can't be decoded, so the jobs behind it are late. Give the nodes more memory, or skip it with " +
+		"chronik group seek",
+	"failover": "a leader has failed, so the older jobs wait until its locks expire (" + config.ShareLockDuration + "). No action is needed",
 	"sessions": "the node refuses workers, because it has too many share sessions. Stop idle workers, or raise " + config.ShareMaxSessions,
-	"groups":   "the partition takes no further share group. Delete those that are not used",
+	"groups":   "the partition has reached its limit of share groups. Delete unused ones",
 }
 
 // limitOf returns the limit that a node has named for a partition, or "".

@@ -73,8 +73,8 @@ func (s *Cluster) describeShares(ctx context.Context, names []string) (out []Gro
 	return out, others, errors.Join(errs...)
 }
 
-// shareStarts asks how far share groups have come. It does without kadm, which drops tagged fields.
-// The error says why groups are missing.
+// shareStarts fetches the start offsets of share groups. It bypasses kadm, which drops tagged fields. The
+// error says why groups are missing.
 func (s *Cluster) shareStarts(ctx context.Context, names []string) (map[string]kmsg.DescribeShareGroupOffsetsResponseGroup, error) {
 	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 	for _, name := range names {

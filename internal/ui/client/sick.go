@@ -14,11 +14,11 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-// Sound says whether a node is up and not sick. Only such nodes are asked about themselves: the
-// cluster tells no client of a sick node that leads nothing.
+// Sound reports whether a node is up and not degraded. Only healthy nodes are queried directly, because
+// a degraded node that leads nothing is omitted from client metadata.
 func (n *Node) Sound() bool { return n.Up && n.Sick == nil }
 
-// unsound returns the nodes that are down or sick.
+// unhealthy returns the nodes that are down or degraded.
 func (o *Overview) unsound() []int32 {
 	ids := o.ids(false)
 	for _, s := range o.health.Sick {
@@ -27,8 +27,8 @@ func (o *Overview) unsound() []int32 {
 	return ids
 }
 
-// fromSoundNode replaces a sick node's answer to describeCluster by that of a sound one, if it can. The
-// sick node may not reach all others, or have old metadata.
+// fromHealthyNode replaces a degraded node's response to describeCluster by that of a healthy one, if it
+// can. The degraded node may not reach all others, or have stale metadata.
 func (s *Cluster) fromSoundNode(ctx context.Context, resp *kmsg.DescribeClusterResponse) *kmsg.DescribeClusterResponse {
 	h, _ := adminapi.Get[adminapi.Health](&resp.UnknownTags, adminapi.HealthTag)
 	sick := func(node int32) bool {
@@ -50,7 +50,7 @@ func (s *Cluster) fromSoundNode(ctx context.Context, resp *kmsg.DescribeClusterR
 
 // addHealth takes an answer to describeCluster, after its nodes.
 func (o *Overview) addHealth(resp *kmsg.DescribeClusterResponse) {
-	h, _ := adminapi.Get[adminapi.Health](&resp.UnknownTags, adminapi.HealthTag) // earlier releases know no sick nodes
+	h, _ := adminapi.Get[adminapi.Health](&resp.UnknownTags, adminapi.HealthTag) // earlier releases do not detect degraded nodes
 	o.health = h
 	for _, s := range h.Sick {
 		// In one-address mode the only node of the answer stands for all.
@@ -61,43 +61,44 @@ func (o *Overview) addHealth(resp *kmsg.DescribeClusterResponse) {
 	}
 }
 
-// sickAdvice says where to look for each cause.
+// degradedAdvice says where to look for each cause.
 var sickAdvice = map[string]string{
 	"processor": "Check the CPU limit of its container, and what else runs on its machine.",
 	"disk":      "Check whether its volume is throttled or failing, and what else uses it.",
-	"network":   "Check its network for lost packets and a wrong MTU.",
+	"network":   "Check its network for packet loss and MTU mismatches.",
 	"link":      "Check routes, firewalls and the MTU between the two.",
 }
 
 func (o *Overview) judgeSick(j *judge) {
 	for _, s := range o.health.Sick {
-		why := fmt.Sprintf("its %s is slow, with a delay of %d ms where the others have %d ms", s.Cause, s.DelayMillis, s.OthersMillis)
+		why := fmt.Sprintf("its %s is slow, with a latency of %d ms where the others have %d ms", s.Cause, s.DelayMillis, s.OthersMillis)
 		if s.Peer != nil {
 			why = fmt.Sprintf("the link between nodes %d and %d is broken", min(s.Node, *s.Peer), max(s.Node, *s.Peer))
 		}
 		if s.ProbationMillis > 0 {
 			left := (time.Duration(s.ProbationMillis) * time.Millisecond).Round(time.Second)
-			j.note(remedy{advice: fmt.Sprintf("If it stays sound, its leaderships begin to return in %v.", left), step: ShowNodes},
+			j.note(remedy{advice: fmt.Sprintf("If it stays healthy, its leaderships begin to return in %v.", left), step: ShowNodes},
 				"node %d is recovering from trouble with its %s", s.Node, s.Cause)
 			continue
 		}
-		advice := fmt.Sprintf("%s Node %d leads only what the others can't, until it has recovered. If you stop another node meanwhile, clients depend on it again.",
+		advice := fmt.Sprintf("%s Node %d leads only what the others can't, until it has recovered. If you stop "+
+			"another node meanwhile, clients depend on it again.",
 			sickAdvice[s.Cause], s.Node)
-		j.bad(remedy{advice: advice, step: ShowNodes}, "node %d is sick: %s", s.Node, why)
+		j.bad(remedy{advice: advice, step: ShowNodes}, "node %d is degraded: %s", s.Node, why)
 	}
 }
 
 func judgeCutOff(j *judge, n *Node) {
-	advice := "Check routes, firewalls, the MTU and the certificates on its port for other nodes (--raft-addr), and look at its log."
-	j.bad(remedy{advice: advice, step: ShowNodes}, "node %d (%s) runs, but the network cuts it off from the other nodes", n.ID, n.Address)
+	advice := "Check routes, firewalls, the MTU and the certificates on its peer port (--raft-addr), and look at its log."
+	j.bad(remedy{advice: advice, step: ShowNodes}, "node %d (%s) is running, but is network-partitioned from the other nodes", n.ID, n.Address)
 }
 
 // directWait is how long a node that seems to be down may take to answer.
 const directWait = 2 * time.Second
 
-// Diagnose is Overview, and also asks the nodes that seem to be down at their own addresses. One that
-// answers is cut off, or else the node that has described the cluster is. The result is the view of the
-// side with more nodes.
+// Diagnose is like Overview, but also contacts nodes that appear to be down at their own addresses. If one
+// responds, either it or the node that described the cluster is network-partitioned. The result is the
+// view of the larger side.
 func (s *Cluster) Diagnose(ctx context.Context) (*Overview, error) {
 	first := &Overview{}
 	if err := s.ListNodes(ctx, first); err != nil {

@@ -120,7 +120,8 @@ func (g streamsGroup) detail(d GroupDetail) GroupDetail {
 	for i, m := range g.Members {
 		d.Members[i].Assigned = assigned[m.MemberID]
 		offsets, ends := reported(m.TaskOffsets), reported(m.TaskEndOffsets)
-		for role, list := range map[string][]kmsg.TaskIDs{"active": m.Assignment.ActiveTasks, "standby": m.Assignment.StandbyTasks, "warm-up": m.Assignment.WarmupTasks} {
+		for role, list := range map[string][]kmsg.TaskIDs{"active": m.Assignment.ActiveTasks,
+			"standby": m.Assignment.StandbyTasks, "warm-up": m.Assignment.WarmupTasks} {
 			for _, ids := range list {
 				for _, p := range ids.Partitions {
 					t := Task{Subtopology: ids.SubtopologyID, Partition: p}
@@ -139,7 +140,8 @@ func (g streamsGroup) detail(d GroupDetail) GroupDetail {
 		}
 	}
 	slices.SortStableFunc(d.Tasks, func(a, b Task) int {
-		return cmp.Or(len(a.Subtopology)-len(b.Subtopology), cmp.Compare(a.Subtopology, b.Subtopology), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Role, b.Role))
+		return cmp.Or(len(a.Subtopology)-len(b.Subtopology), cmp.Compare(a.Subtopology, b.Subtopology),
+			cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Role, b.Role))
 	})
 	return d
 }

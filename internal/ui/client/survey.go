@@ -97,7 +97,7 @@ func (u Unread) String() string {
 }
 
 // ErrUnread is wrapped by the error of an answer that would lack partitions.
-var ErrUnread = errors.New("the answer would not be whole")
+var ErrUnread = errors.New("the result would be incomplete")
 
 // Err returns an error if there are any, for answers that can't say what they lack.
 func (u Unread) Err() error {
@@ -169,7 +169,8 @@ func (s *Cluster) MarksOf(ctx context.Context, names ...string) map[string]Marks
 	}
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for _, name := range names {
-		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name, ConfigNames: []string{"cleanup.policy"}})
+		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic,
+			ResourceName: name, ConfigNames: []string{"cleanup.policy"}})
 	}
 	if resp, err := req.RequestWith(ctx, s.Client); err == nil {
 		for _, r := range resp.Resources {

@@ -34,7 +34,7 @@ func executeTagged[T any](ctx context.Context, s *Cluster, tag uint32, command a
 // sendTagged is executeTagged with a request that the caller has prepared.
 func sendTagged[T any](ctx context.Context, s *Cluster, req *kmsg.IncrementalAlterConfigsRequest, tag uint32, command any, missing error) (*T, error) {
 	adminapi.Put(&req.UnknownTags, tag, command)
-	// The client reaches only the brokers in its metadata, which leave a sick node out.
+	// The client reaches only the brokers in its metadata, which omits degraded nodes.
 	cluster, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, s.Client)
 	if err != nil || len(cluster.Brokers) == 0 {
 		return nil, cmp.Or(err, missing)

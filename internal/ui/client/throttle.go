@@ -31,10 +31,10 @@ func (s *Cluster) ParseRate(text string) (int64, error) {
 	s.Note(config.SayBytes(text))
 	rate, err := config.ParseBytes(text)
 	if err == nil && rate == 0 {
-		err = errors.New("0 would stop the move: give a higher rate, or cancel the move (chronik reassign cancel)")
+		err = errors.New("0 would stop the reassignment: give a higher rate, or cancel the reassignment (chronik reassign cancel)")
 	}
 	if err != nil {
-		return 0, fmt.Errorf("the throttle, in bytes a second: %w", err)
+		return 0, fmt.Errorf("the throttle, in bytes per second: %w", err)
 	}
 	return rate, nil
 }
@@ -68,7 +68,8 @@ func (s *Cluster) Throttle(ctx context.Context, rows []Move, rate int64) error {
 	}
 	value := strconv.FormatInt(rate, 10)
 	// Set the rates first: without them, the lists of replicas have no effect.
-	err = s.Alter(ctx, kmsg.ConfigResourceTypeBroker, brokerNames(brokers), configSet(config.LeaderThrottledRate, value), configSet(config.FollowerThrottledRate, value))
+	err = s.Alter(ctx, kmsg.ConfigResourceTypeBroker, brokerNames(brokers), configSet(config.LeaderThrottledRate, value),
+		configSet(config.FollowerThrottledRate, value))
 	for _, topic := range slices.Sorted(maps.Keys(pairs)) {
 		if err != nil {
 			break

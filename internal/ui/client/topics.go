@@ -80,7 +80,7 @@ func (s *Cluster) Topic(ctx context.Context, name string) (Topic, error) {
 func (t *Topic) id() (id [16]byte, err error) {
 	b, err := base64.RawURLEncoding.DecodeString(t.ID)
 	if err != nil || copy(id[:], b) != len(id) {
-		return id, fmt.Errorf("%q is no id of a topic", t.ID)
+		return id, fmt.Errorf("%q is not a topic id", t.ID)
 	}
 	return id, nil
 }
@@ -238,7 +238,7 @@ func (s *Cluster) sizes(ctx context.Context, topics kadm.TopicDetails) map[recor
 	out := map[record.TopicPartition]int64{}
 	dirs, err := s.Admin.DescribeAllLogDirs(ctx, topics.TopicsSet())
 	if err != nil {
-		s.Note("some sizes are unknown, because not every node answers")
+		s.Note("some sizes are unknown, because not every node responds")
 	}
 	dirs.Each(func(d kadm.DescribedLogDir) {
 		d.Topics.Each(func(p kadm.DescribedLogDirPartition) {

@@ -35,7 +35,8 @@ func (s *Cluster) Transactions(ctx context.Context, req *kmsg.ListTransactionsRe
 		}
 		resp := shard.Resp.(*kmsg.ListTransactionsResponse)
 		if len(resp.UnknownStateFilters) > 0 {
-			return rows, fmt.Errorf("there is no state %s: the states are Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit and CompleteAbort", strings.Join(resp.UnknownStateFilters, ", "))
+			return rows, fmt.Errorf("there is no state %s: the states are Empty, Ongoing, PrepareCommit, "+
+				"PrepareAbort, CompleteCommit and CompleteAbort", strings.Join(resp.UnknownStateFilters, ", "))
 		}
 		for _, t := range resp.TransactionStates {
 			rows = append(rows, Transaction{t.TransactionalID, t.TransactionState, t.ProducerID, shard.Meta.NodeID})
@@ -72,13 +73,14 @@ func (s *Cluster) DescribeTransaction(ctx context.Context, id string) (Transacti
 		return TransactionDetail{}, err
 	}
 	if len(resp.TransactionStates) != 1 {
-		return TransactionDetail{}, errors.New("the coordinator's answer says nothing about it")
+		return TransactionDetail{}, errors.New("it is missing from the coordinator's response")
 	}
 	t := &resp.TransactionStates[0]
 	if err := kerr.ErrorForCode(t.ErrorCode); err != nil {
 		return TransactionDetail{}, err
 	}
-	d := TransactionDetail{ID: id, State: t.State, ProducerID: t.ProducerID, Epoch: t.ProducerEpoch, Timeout: (time.Duration(t.TimeoutMillis) * time.Millisecond).String(), Partitions: []TransactionPartition{}}
+	d := TransactionDetail{ID: id, State: t.State, ProducerID: t.ProducerID, Epoch: t.ProducerEpoch,
+		Timeout: (time.Duration(t.TimeoutMillis) * time.Millisecond).String(), Partitions: []TransactionPartition{}}
 	d.timeoutMs = t.TimeoutMillis
 	if open := t.State == "Ongoing" || strings.HasPrefix(t.State, "Prepare"); open && t.StartTimestamp >= 0 {
 		at := time.UnixMilli(t.StartTimestamp).UTC().Format(time.RFC3339)

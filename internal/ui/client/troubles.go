@@ -11,7 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-// troubles are what the nodes say about their replicas that do not work.
+// replicaFaults holds the nodes' reports about their failed replicas.
 type troubles struct {
 	// byNode has an entry for each node that tells them. Earlier releases do not.
 	byNode map[int32][]adminapi.Trouble
@@ -83,7 +83,7 @@ func (o *Overview) upgraded() bool {
 	})
 }
 
-// judgeTroubles adds a fault for each cause that is to be removed on a node.
+// checkReplicaFaults adds a fault for each cause that must be fixed on a node.
 func (o *Overview) judgeTroubles(j *judge, n *Node) {
 	for _, cause := range []adminapi.Cause{adminapi.NoMemory, adminapi.Forbidden, adminapi.Unopened, adminapi.Fenced, adminapi.Recovering} {
 		var names Named
@@ -116,19 +116,21 @@ func (o *Overview) judgeTroubles(j *judge, n *Node) {
 		case cause == adminapi.Unopened:
 			say("Remove the cause, and restart the node.", "can't open")
 		case cause == adminapi.Fenced:
-			say("Check its disk. A damaged replica is replaced by itself while the others are a majority. If this stays, look for \"replica fenced\" in the node's log, and restart it.",
+			say("Check its disk. A corrupt replica is replaced automatically while the others are a majority. If this "+
+				"persists, look for \"replica fenced\" in the node's log, and restart it.",
 				"can't trust its replicas of")
 		default:
-			say("They take no writes until then. It needs leaders for the internal topics, and the records in the bucket if there is one.", "has not finished the recovery of")
+			say("They accept no writes until then. It needs leaders for the internal topics, and the records in object "+
+				"storage if that is configured.", "has not finished the recovery of")
 		}
 	}
 	o.judgeLetters(j, n)
 }
 
-// maxLetterReasons is how many reasons for waiting dead letters get a fault of their own on a node.
+// maxDeadLetterReasons is how many reasons for waiting dead letters get a fault of their own on a node.
 const maxLetterReasons = 5
 
-// judgeLetters adds a fault for each reason for which a node can't write dead letters.
+// checkDeadLetters adds a fault for each reason for which a node can't write dead letters.
 func (o *Overview) judgeLetters(j *judge, n *Node) {
 	waiting := map[string]Named{}
 	for _, t := range o.troubles.byNode[n.ID] {

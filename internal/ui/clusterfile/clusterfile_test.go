@@ -69,10 +69,10 @@ func TestMistakesAreNamedWithTheirLines(t *testing.T) {
 		"topics:\n- a":                       "f:2: expected lines",
 		"topics:\n-":                         "f:2: the topic needs a name",
 		"topics:\n- &a {<<: *a}":             "f:2: invalid YAML",
-		"topics:\n- name: a b":               "f:2: \"a b\" is no name",
+		"topics:\n- name: a b":               "f:2: \"a b\" is not a valid topic name",
 		"topics:\n- name: a\n- name: a":      "f:3: topic a is defined already, at f:2",
 		"topics:\n- name: a.b\n- name: a_b":  "f:3: a topic that differs",
-		"topics:\n- name: _schemas":          "f:2: _schemas is the server's own",
+		"topics:\n- name: _schemas":          "f:2: _schemas is an internal",
 		"users:\n- name: new":                "f:2: the user new does not exist",
 		"acls:\n- {principal: a, topic: t}":  "f:2: an ACL needs",
 		"quotas:\n- {ip: 10.0.0.1, user: a}": "f:2: a quota is for",
@@ -86,7 +86,7 @@ func TestMistakesAreNamedWithTheirLines(t *testing.T) {
 		"users:\n- name: a\n  password: hunter2":                "f:3: a password does not belong",
 		"users:\n- name: a\n  password: {env: NONE}":            "f:3: the variable NONE",
 		"users:\n- name: a\n  password: {file: none}":           "f:3: none: file does not exist",
-		"acls:\n- principal: a\n  topic: t\n  allow: [consume]": `f:4: "consume" is no operation`,
+		"acls:\n- principal: a\n  topic: t\n  allow: [consume]": `f:4: "consume" is not a valid operation`,
 		"quotas:\n- user: a\n  limits: {connections: 1}":        `f:3: unknown key "connections"`,
 	}) {
 		if got := differences(text, sample(), false); !strings.HasPrefix(got, want) || strings.Contains(got, "hunter2") {

@@ -111,7 +111,7 @@ var (
 	groupOwner   = owner{"group", kmsg.ConfigResourceTypeGroupConfig, config.Groups}
 )
 
-// typed returns a value as people type it.
+// typed returns a value as users type it.
 func (o owner) typed(name, value string) string {
 	if def, ok := o.table.Lookup(name); ok {
 		return cmp.Or(def.InUnits(value), value)

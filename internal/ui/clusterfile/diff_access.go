@@ -171,8 +171,8 @@ func (d *differ) changeACLs(when phase, action string, all []auth.ACL, send func
 	}
 }
 
-// tryACLs puts ACLs on trial if the file turns them on. A cluster takes none while they are off,
-// and to enforce them before they exist would lock out every client.
+// tryACLs switches to trial mode if the file enables ACLs. A cluster rejects new ACLs while they are off,
+// and enforcing them before they exist would lock out every client.
 func (d *differ) tryACLs() {
 	if !d.file.turnsACLsOn() {
 		d.fail(d.file.acls[0].at, "ACLs are off: set %s to trial or enforce in the configs of the section cluster", config.AuthorizerMode)

@@ -20,7 +20,7 @@ func (d *differ) diffTopics() {
 		case !exists:
 			d.createTopic(t)
 		case have.own:
-			d.fail(t.at, "%s is the server's own topic: remove it from the file", t.name)
+			d.fail(t.at, "%s is an internal topic: remove it from the file", t.name)
 		case have.configs == nil:
 			d.fail(t.at, "comparing the topic %s needs describe-configs on it", t.name)
 		default:

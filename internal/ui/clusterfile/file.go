@@ -1,7 +1,8 @@
-// Package clusterfile keeps a cluster's topics, configs, users, ACLs and quotas as a YAML file says.
+// Package clusterfile manages a cluster's topics, configs, users, ACLs and quotas declaratively, from YAML
+// files.
 //
-// Parse reads files, Cluster.Read the cluster, and Diff compares the two without I/O. Its Plan is
-// then validated and executed. Export writes a file in which Diff finds no difference.
+// Parse reads the files, Cluster.Read reads the cluster, and Diff compares the two without I/O. The
+// resulting Plan is then validated and executed. Export writes a file that matches the cluster.
 package clusterfile
 
 import (
@@ -41,7 +42,7 @@ func (f *File) has(section string) bool {
 	return ok
 }
 
-// place is a line of a file, as FILE:LINE.
+// location is a line of a file, as FILE:LINE.
 type place string
 
 func (p place) errorf(format string, args ...any) error {

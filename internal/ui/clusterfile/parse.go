@@ -110,7 +110,7 @@ var topicName = regexp.MustCompile(`^[a-zA-Z0-9._-]{0,249}$`)
 func (p *parser) topic(n *yaml.Node) {
 	name, fields := p.named(n, "topic", "partitions", "replicas", "configs")
 	if !topicName.MatchString(name) {
-		p.fail(n, "%q is no name for a topic: use up to 249 ASCII letters, digits, points, _ and -", name)
+		p.fail(n, "%q is not a valid topic name: use up to 249 ASCII letters, digits, dots, _ and -", name)
 	}
 	// The cluster validates each new topic alone, and so would find this collision too late.
 	if plain := strings.ReplaceAll(name, ".", "_"); p.seen["topic "+name] == p.at(n) {
@@ -148,7 +148,7 @@ func (p *parser) configs(n *yaml.Node, table *config.Table) map[string]string {
 	return out
 }
 
-// configValue turns a value as people type it, or the elements of a list, into Kafka's form.
+// configValue turns a value as users type it, or the elements of a list, into Kafka's form.
 func configValue(table *config.Table, name string, typed []string) (string, error) {
 	def, err := table.Find(name)
 	switch {

@@ -33,7 +33,7 @@ func (p *parser) password(n *yaml.Node) string {
 	}
 	var from map[string]string
 	if n.Decode(&from) != nil || len(from) != 1 || from["env"]+from["file"] == "" {
-		p.fail(n, "a password does not belong into this file: write {env: VARIABLE} or {file: PATH}")
+		p.fail(n, "a password does not belong in this file: write {env: VARIABLE} or {file: PATH}")
 		return ""
 	}
 	if variable := from["env"]; variable != "" {

@@ -102,8 +102,9 @@ func (c *Cluster) readTopics(ctx context.Context, _ *File, s *State) error {
 	return err
 }
 
-// replicas returns the number that each topic has once its moves have ended. The metadata counts too
-// many during a move, and one behind one address, so it only serves users that may not list moves.
+// replicas returns each topic's replication factor after its reassignments finish. The metadata overcounts
+// during a reassignment and shows one replica in single-endpoint mode, so it is only a fallback for users
+// who may not list reassignments.
 func (c *Cluster) replicas(ctx context.Context, topics []client.Topic) (map[string]int, error) {
 	var set kadm.TopicsSet
 	for _, t := range topics {

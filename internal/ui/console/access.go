@@ -24,7 +24,7 @@ type accessPage struct {
 	Answers             []verdict
 }
 
-// verdict says whether a user has a permission at an address, and by which rule.
+// accessDecision says whether a user has a permission from an address, and which ACL decides that.
 type verdict struct {
 	Yes        bool
 	From, Rule string
@@ -91,11 +91,11 @@ func planMode(r *request) (view, error) {
 	p := plan{Back: "/access", Fields: [][2]string{{"mode", mode}, {"seen", now}}, Command: "chronik acl mode " + mode}
 	switch mode {
 	case config.AuthorizerOff:
-		p.What, p.Button = "Every client that reaches the cluster may do everything, regardless of the ACLs.", "Turn ACLs off"
+		p.What, p.Button = "Every client that reaches the cluster may do everything, regardless of the ACLs.", "Disable ACLs"
 	case config.AuthorizerTrial:
-		p.What, p.Button = "Every client may do everything, and the log of each node names the requests that the ACLs would refuse.", "Put ACLs on trial"
+		p.What, p.Button = "All requests are allowed, and each node logs those that the ACLs would deny.", "Switch to trial mode"
 	case config.AuthorizerEnforce:
-		p.What, p.Button = "Clients need an ACL for every operation. Open connections are refused too.", "Enforce ACLs"
+		p.What, p.Button = "Clients need an ACL for every operation. This also applies to open connections.", "Enforce ACLs"
 		var super []string
 		for who := range auth.ParseSuperUsers(values[config.SuperUsers]) {
 			super = append(super, visible(who.Name()))
@@ -103,15 +103,15 @@ func planMode(r *request) (view, error) {
 		slices.Sort(super)
 		p.Notes = []string{"Super users may still do everything: " + orNone(strings.Join(super, ", ")) + ". Only one of them can enforce ACLs."}
 		if now == config.AuthorizerOff {
-			p.Notes = append(p.Notes, "On trial, the log first names the clients that would be refused.")
+			p.Notes = append(p.Notes, "Trial mode lets you see in the log first which clients would be denied.")
 		}
 	default:
-		return view{}, badRequest("%q is no mode: it is %s, %s or %s", visible(mode), config.AuthorizerOff, config.AuthorizerTrial, config.AuthorizerEnforce)
+		return view{}, badRequest("%q is not a mode: use %s, %s or %s", visible(mode), config.AuthorizerOff, config.AuthorizerTrial, config.AuthorizerEnforce)
 	}
 	if mode == now {
-		p.Blocked = "That is so already."
+		p.Blocked = "This mode is already set."
 	}
-	return confirmView("Change whether ACLs apply", "Access", p), nil
+	return confirmView("Change the authorization mode", "Access", p), nil
 }
 
 // setMode makes the change that planMode has shown.
@@ -135,7 +135,7 @@ func (p *accessPage) answer(acls []client.ACL, values map[string]string) error {
 	}
 	kind := kindOf(p.Kind)
 	if kind == 0 {
-		return badRequest("%q is no kind of resource: it is one of %s", visible(p.Kind), strings.Join(kinds, ", "))
+		return badRequest("%q is not a resource type: use one of %s", visible(p.Kind), strings.Join(kinds, ", "))
 	}
 	if p.Mode == config.AuthorizerOff {
 		p.Answers = []verdict{{Yes: true, Rule: "ACLs are off, so every client may do everything"}}
@@ -182,14 +182,16 @@ func parsedACLs(acls []client.ACL) []auth.ACL {
 		if a.Pattern == auth.Prefixed.String() {
 			pattern = auth.Prefixed
 		}
-		list = append(list, auth.ACL{Resource: auth.Resource{Type: kindOf(a.Type), Name: a.Name, Pattern: pattern}, Principal: auth.Principal(a.Principal), Host: a.Host, Operation: o, Permission: permission})
+		list = append(list, auth.ACL{Resource: auth.Resource{Type: kindOf(a.Type), Name: a.Name, Pattern: pattern},
+			Principal: auth.Principal(a.Principal), Host: a.Host, Operation: o, Permission: permission})
 	}
 	return list
 }
 
 // policyOf returns the policy of a node with these ACLs and configs.
 func policyOf(list []auth.ACL, values map[string]string) auth.Policy {
-	return auth.Policy{ACLs: (*auth.ACLs)(nil).With(list, nil), Super: auth.ParseSuperUsers(values[config.SuperUsers]), AllowUncovered: values[config.AllowWithoutACL] == "true"}
+	return auth.Policy{ACLs: (*auth.ACLs)(nil).With(list, nil), Super: auth.ParseSuperUsers(values[config.SuperUsers]),
+		AllowUncovered: values[config.AllowWithoutACL] == "true"}
 }
 
 // kindOf returns the type of resource with a name, 0 if there is none.
@@ -205,7 +207,7 @@ func kindOf(name string) auth.ResourceType {
 // createUser makes a user, or changes a user's password if the form asks for that.
 func createUser(r *request) (string, error) {
 	if !r.visitor.Secure {
-		return "", badRequest("this page is not encrypted, so it takes no passwords: use chronik user create")
+		return "", badRequest("this page is not encrypted, so it does not accept passwords: use chronik user create")
 	}
 	user, password := strings.TrimSpace(r.PostFormValue("user")), r.PostFormValue("password")
 	if err := auth.CheckUserName(user); err != nil {
@@ -220,7 +222,8 @@ func createUser(r *request) (string, error) {
 			return "", err
 		}
 		if slices.ContainsFunc(all, func(u client.User) bool { return u.User == user }) {
-			return "", failure{http.StatusConflict, fmt.Errorf("user %s exists already. To give this user a new password, go back and tick the box", visible(user))}
+			return "", failure{http.StatusConflict,
+				fmt.Errorf("user %s exists already. To give this user a new password, go back and tick the box", visible(user))}
 		}
 	}
 	return "/access", r.SetPassword(r.ctx, user, password)
@@ -228,8 +231,10 @@ func createUser(r *request) (string, error) {
 
 func planDeleteUser(r *request) (view, error) {
 	user := r.FormValue("user")
-	return confirmView("Delete a user", "Access", plan{What: "User " + visible(user) + " can't log in any more, and open connections of this user end.", Type: user, Button: "Delete the user",
-		Notes: []string{"The user's ACLs stay, and hold again for a new user of that name."}, Fields: [][2]string{{"user", user}}, Command: "chronik user delete " + quote(user), Back: "/access"}), nil
+	return confirmView("Delete a user", "Access", plan{What: "User " + visible(user) + " can no longer authenticate, " +
+		"and the user's open connections are closed.", Type: user, Button: "Delete the user",
+		Notes:  []string{"The user's ACLs are kept, and apply to any new user with the same name."},
+		Fields: [][2]string{{"user", user}}, Command: "chronik user delete " + quote(user), Back: "/access"}), nil
 }
 
 func deleteUser(r *request) (string, error) {

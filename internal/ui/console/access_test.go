@@ -27,7 +27,8 @@ func TestOnlyTheACLOfTheButtonIsRemoved(t *testing.T) {
 		c.Kafka = map[string]string{config.SuperUsers: "User:ANONYMOUS", config.AuthorizerMode: config.AuthorizerEnforce}
 	})
 	acl := func(name string, pattern auth.Pattern) auth.ACL {
-		return auth.ACL{Resource: auth.Resource{Type: auth.Group, Name: name, Pattern: pattern}, Principal: "User:ann", Host: "*", Operation: auth.Read, Permission: auth.Deny}
+		return auth.ACL{Resource: auth.Resource{Type: auth.Group, Name: name, Pattern: pattern}, Principal: "User:ann",
+			Host: "*", Operation: auth.Read, Permission: auth.Deny}
 	}
 	s.must(s.CreateACLs(t.Context(), []auth.ACL{acl("jobs*", auth.Literal), acl("jobs", auth.Prefixed)}))
 	link := regexp.MustCompile(`/access/remove\?[^"]*pattern=Literal[^"]*`).FindString(s.page("/access"))
@@ -80,7 +81,8 @@ func (lobby) ID() int32           { return 1 }
 func (lobby) ClusterID() string   { return "c" }
 func (lobby) Reaches(int32) error { return nil }
 func (lobby) Users() *auth.Users {
-	return (*auth.Users)(nil).With([]byte("secret"), auth.UserChange{User: "ann", Mechanism: auth.SCRAM256, Credential: &auth.Credential{StoredKey: []byte("key")}})
+	return (*auth.Users)(nil).With([]byte("secret"), auth.UserChange{User: "ann", Mechanism: auth.SCRAM256,
+		Credential: &auth.Credential{StoredKey: []byte("key")}})
 }
 
 // While many log in at once, a password may not be checked in time. That says nothing about the

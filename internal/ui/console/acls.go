@@ -26,7 +26,7 @@ func aclOf(r *request) (auth.ACL, error) {
 	switch r.FormValue("pattern") {
 	case auth.Prefixed.String():
 		a.Resource.Pattern = auth.Prefixed
-	case "": // a person has typed the names
+	case "": // a user has typed the names
 		a.Principal, a.Resource.Name = client.Principal(strings.TrimSpace(string(a.Principal))), strings.TrimSpace(a.Resource.Name)
 		if prefix, ok := strings.CutSuffix(a.Resource.Name, "*"); ok && prefix != "" {
 			a.Resource.Name, a.Resource.Pattern = prefix, auth.Prefixed
@@ -62,15 +62,15 @@ func aclChange(r *request, add bool) (auth.ACL, plan, error) {
 	before := parsedACLs(listed)
 	after := slices.DeleteFunc(slices.Clone(before), func(b auth.ACL) bool { return b == a })
 	exists := len(after) < len(before)
-	p := plan{What: "This rule is removed: " + a.String() + ".", Button: "Remove the rule", Back: "/access"}
+	p := plan{What: "This ACL is removed: " + a.String() + ".", Button: "Remove the ACL", Back: "/access"}
 	if add {
-		p.What, p.Button, after = "This rule is added: "+a.String()+".", "Add the rule", append(after, a)
+		p.What, p.Button, after = "This ACL is added: "+a.String()+".", "Add the ACL", append(after, a)
 	}
 	switch {
 	case add && exists:
-		p.Blocked = "The rule exists already."
+		p.Blocked = "The ACL already exists."
 	case !add && !exists:
-		p.Blocked = "There is no such rule."
+		p.Blocked = "There is no such ACL."
 	default:
 		p.effects(a, policyOf(before, values), policyOf(after, values))
 		// The command removes all rules of the user on the resource.
@@ -79,7 +79,7 @@ func aclChange(r *request, add bool) (auth.ACL, plan, error) {
 		}
 	}
 	if values[config.AuthorizerMode] == config.AuthorizerTrial {
-		p.Notes = append(p.Notes, "ACLs are on trial, so refusals are only logged.")
+		p.Notes = append(p.Notes, "ACLs are in trial mode, so denials are only logged.")
 	}
 	p.Fields = [][2]string{{"who", string(a.Principal)}, {"permission", a.Permission.String()}, {"op", a.Operation.String()},
 		{"kind", a.Resource.Type.String()}, {"name", a.Resource.Name}, {"pattern", a.Resource.Pattern.String()},
@@ -107,17 +107,17 @@ func (p *plan) effects(a auth.ACL, before, after auth.Policy) {
 	if a.Principal != auth.Everyone {
 		compare(a.Principal.Name(), a.Principal)
 	}
-	compare("users without rules of their own", auth.Everyone)
+	compare("users without ACLs of their own", auth.Everyone)
 	switch {
 	case before.Super[a.Principal]:
-		p.Notes = append(p.Notes, fmt.Sprintf("%s is a super user, and may do everything regardless of the rules.", a.Principal.Name()))
+		p.Notes = append(p.Notes, fmt.Sprintf("%s is a super user, and bypasses all ACLs.", a.Principal.Name()))
 	case a.Principal == auth.Everyone:
-		p.Notes = append(p.Notes, "The rule is for all users except super users. The effect may differ for users with rules of their own.")
+		p.Notes = append(p.Notes, "The ACL is for all users except super users. The effect may differ for users with ACLs of their own.")
 	case len(p.Rows) == 0:
-		p.Notes = append(p.Notes, "The common operations stay as they are, because other rules or the default decide them.")
+		p.Notes = append(p.Notes, "Access to the common operations is unchanged, because other ACLs or the default determine it.")
 	}
 	if a.Resource.Pattern == auth.Prefixed || a.Resource.Name == auth.Wildcard {
-		p.Notes = append(p.Notes, "The rule covers many names. The effect may differ for names with rules of their own.")
+		p.Notes = append(p.Notes, "The ACL covers many names. The effect may differ for names with ACLs of their own.")
 	}
 }
 
@@ -152,12 +152,12 @@ func aclCommand(a auth.ACL, add bool) string {
 
 func planAddACL(r *request) (view, error) {
 	_, p, err := aclChange(r, true)
-	return confirmView("Add a rule", "Access", p), err
+	return confirmView("Add an ACL", "Access", p), err
 }
 
 func planRemoveACL(r *request) (view, error) {
 	_, p, err := aclChange(r, false)
-	return confirmView("Remove a rule", "Access", p), err
+	return confirmView("Remove an ACL", "Access", p), err
 }
 
 // shownACL returns the ACL of a form, if the change still has the effect that the page has shown.

@@ -27,7 +27,7 @@ type plan struct {
 	Button string      `json:"-"`
 	// Type must be typed before something is deleted: its name.
 	Type string `json:"-"`
-	// Command does the same from a terminal, and Back leads to where the person came from.
+	// Command does the same from a terminal, and Back leads to where the user came from.
 	Command string `json:"command,omitempty"`
 	Back    string `json:"-"`
 }
@@ -35,7 +35,7 @@ type plan struct {
 // errChanged refuses a form that was made for another state of the cluster.
 var errChanged = failure{http.StatusConflict, errors.New("the cluster has changed since this page was shown, so nothing was done. Go back and look again")}
 
-var errDamaged = failure{http.StatusBadRequest, errors.New("the form is damaged: show the change again")}
+var errDamaged = failure{http.StatusBadRequest, errors.New("the form is invalid: preview the change again")}
 
 // seen returns a short mark of the state that a page has shown. The form carries it.
 func seen(state any) string {
@@ -44,7 +44,7 @@ func seen(state any) string {
 	return base64.RawURLEncoding.EncodeToString(sum[:12])
 }
 
-// typed checks that the person has typed the name of the deleted thing.
+// typed checks that the user has typed the name of the deleted thing.
 func typed(r *request, name string) error {
 	if r.PostFormValue("typed") != name {
 		return badRequest("nothing was deleted: type %q to confirm it", visible(name))

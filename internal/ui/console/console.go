@@ -1,13 +1,13 @@
-// Package console serves web pages on which people see their cluster, read its records, and change
-// it. A node serves them on its admin address.
+// Package console implements the web console, in which users inspect and manage their cluster and browse
+// its records. A node serves it on its admin address.
 //
-// The server makes whole pages. Without JavaScript every page shows its data and every form works;
-// ui/console.js keeps an open page up to date. With the header "Accept: application/json" a page
-// answers with its data, in the form of chronik … -o json.
+// Pages are rendered on the server. Every page and form works without JavaScript; ui/console.js keeps an
+// open page up to date. With the header "Accept: application/json" a page returns its data in the format
+// of chronik … -o json.
 //
-// All that a page shows is asked for by Kafka's protocol, as the person viewing it (people.go). So
-// the permissions, quotas and logs of the cluster hold here too. Only the graphs come from the
-// nodes' history, for names that the cluster has described to that person (graphs.go).
+// Pages get their data over the Kafka protocol, as the user who views them (client_pool.go), so the
+// cluster's ACLs, quotas and logging apply. Only the graphs come from the nodes' metrics history, and only
+// for names that the cluster has described to that user (graphs.go).
 package console
 
 import (
@@ -52,10 +52,10 @@ type Node interface {
 	Users() *auth.Users
 	// EndLogin ends a login to the console on all nodes before its time.
 	EndLogin(ctx context.Context, id []byte, ends time.Time) error
-	// Answer has a node of the cluster answer a request of Kafka's protocol, without its size, for
-	// the person in as.
+	// Answer has a node handle a Kafka request, given without its size prefix, on behalf of the user in
+	// as.
 	Answer(ctx context.Context, node int32, as auth.Connection, request []byte) ([]byte, error)
-	// AskRegistry answers a request of the schema registry's API for the person in as.
+	// AskRegistry handles a schema registry API request on behalf of the user in as.
 	AskRegistry(ctx context.Context, as auth.Connection, req registry.Request) (status int, body []byte, err error)
 	// Reaches returns an error if a node can't answer now.
 	Reaches(node int32) error
@@ -117,7 +117,8 @@ func versionOf(files fs.FS) string {
 
 // policy lets pages load nothing but this server's own files, and run no script that a record or a
 // name may contain.
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'; " +
+const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+	"form-action 'self'; base-uri 'none'; frame-ancestors 'none'; " +
 	"require-trusted-types-for 'script'; trusted-types console"
 
 // ServeConsole implements httpserver.Console.
@@ -130,7 +131,7 @@ func (c *Console) ServeConsole(w http.ResponseWriter, r *http.Request, v *httpse
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("Cache-Control", "no-store")
 	if err := c.guard.Check(r); err != nil {
-		http.Error(w, "another web page has sent this request: "+err.Error(), http.StatusForbidden)
+		http.Error(w, "cross-origin request rejected: "+err.Error(), http.StatusForbidden)
 		return
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
@@ -143,13 +144,13 @@ func visitorOf(r *http.Request) *httpserver.Visitor {
 	return r.Context().Value(visitorKey{}).(*httpserver.Visitor)
 }
 
-// request is one request for a page, from a person with access to the console.
+// request is one request for a page, from a user with access to the console.
 type request struct {
 	*http.Request
 	ctx     context.Context
 	console *Console
 	visitor *httpserver.Visitor
-	user    string // the logged-in user; empty if the connection identifies the person or no login is needed
+	user    string // the logged-in user; empty if the connection identifies the user or no login is needed
 	zone    *time.Location
 	who     *person // whose connections Cluster has
 	*client.Cluster
@@ -165,7 +166,7 @@ type view struct {
 	Nav string
 	// Live pages are fetched again while they are visible.
 	Live bool
-	// Search has found Data, unless it is nil. Programs get its doubts in a header.
+	// Search, if not nil, is the search that produced Data. API clients get its warnings in a header.
 	Search *search.Search
 }
 
@@ -194,8 +195,8 @@ func (c *Console) showFor(pattern, name string, p page) {
 	})
 }
 
-// refresh returns after how many seconds an open page is made again: so late that it takes a
-// hundredth of a processor at most.
+// refresh returns an open page's refresh interval in seconds, chosen so that rendering uses at most 1% of
+// a CPU.
 func refresh(took time.Duration) int { return int(min(max((100*took).Seconds(), 3), 60)) }
 
 // do serves a form that changes something.
@@ -223,7 +224,7 @@ func wantsJSON(r *http.Request) bool {
 	return strings.Contains(r.Header.Get("Accept"), "application/json")
 }
 
-// with identifies the visitor, and calls f with this person's connection to the cluster, or asks
+// with identifies the visitor, and calls f with this user's connection to the cluster, or asks
 // for a login.
 func (c *Console) with(w http.ResponseWriter, hr *http.Request, f func(*request)) {
 	v := visitorOf(hr)
@@ -267,7 +268,7 @@ func (c *Console) with(w http.ResponseWriter, hr *http.Request, f func(*request)
 	f(r)
 }
 
-// zoneOf returns the time zone of the person's browser, which the pages' script tells.
+// zoneOf returns the browser's time zone, as reported by the pages' script.
 func zoneOf(r *http.Request) *time.Location {
 	if c, err := r.Cookie("chronik_zone"); err == nil {
 		if name, err := url.QueryUnescape(c.Value); err == nil && name != "Local" {
@@ -284,8 +285,8 @@ type frame struct {
 	view
 	Version, Host, User, Cluster string
 	Path                         string // of the page, without parameters
-	Login                        bool   // the person has logged in and may log out
-	Invite                       bool   // the person may log in
+	Login                        bool   // the user has logged in and may log out
+	Invite                       bool   // the user may log in
 	Notes                        []string
 	Menu                         []entry
 	query                        url.Values
@@ -306,7 +307,9 @@ func (c *Console) render(w http.ResponseWriter, r *request, status int, name str
 		_ = e.Encode(v.Data)
 		return
 	}
-	f := frame{view: v, Version: c.version, Host: r.Host, Path: r.URL.Path, User: r.user, Cluster: c.node.ClusterID(), Login: r.user != "", Invite: r.visitor.Secure && !r.visitor.NoPasswords && c.node.Users().Len() > 0, Notes: r.notes, query: r.URL.Query()}
+	f := frame{view: v, Version: c.version, Host: r.Host, Path: r.URL.Path, User: r.user, Cluster: c.node.ClusterID(),
+		Login: r.user != "", Invite: r.visitor.Secure && !r.visitor.NoPasswords && c.node.Users().Len() > 0, Notes: r.notes,
+		query: r.URL.Query()}
 	if f.User == "" {
 		f.User = r.visitor.Certificate
 	}
@@ -323,7 +326,7 @@ func (c *Console) render(w http.ResponseWriter, r *request, status int, name str
 func (c *Console) write(w http.ResponseWriter, r *http.Request, status int, name string, zone *time.Location, f frame) {
 	var b bytes.Buffer
 	if err := c.templates.in(zone)[name].ExecuteTemplate(&b, "layout", f); err != nil {
-		http.Error(w, "the page can't be made: "+err.Error(), http.StatusInternalServerError)
+		http.Error(w, "failed to render the page: "+err.Error(), http.StatusInternalServerError)
 		return
 	}
 	h := w.Header()
@@ -354,9 +357,9 @@ func badRequest(format string, args ...any) error {
 	return failure{http.StatusBadRequest, fmt.Errorf(format, args...)}
 }
 
-var errStarting = failure{http.StatusServiceUnavailable, errors.New("the node is still starting. This page shows itself when it is ready")}
+var errStarting = failure{http.StatusServiceUnavailable, errors.New("the node is still starting. This page reloads when it is ready")}
 
-// fail shows an error with its remedy.
+// fail shows an error with a suggested action.
 func (c *Console) fail(w http.ResponseWriter, r *request, err error) {
 	status := http.StatusInternalServerError
 	p := problem{Error: sentence(err)}
@@ -365,7 +368,7 @@ func (c *Console) fail(w http.ResponseWriter, r *request, err error) {
 	case refused(err):
 		status, p = http.StatusForbidden, r.refusal(err)
 	case errors.As(err, new(*kgo.ErrFirstReadEOF)): // the client would suspect TLS
-		status, p.Error = http.StatusBadGateway, "A node has stopped answering. Load the page again, and the others are asked."
+		status, p.Error = http.StatusBadGateway, "A node has stopped responding. Reload the page to query the others."
 	case errors.Is(err, client.ErrUnread):
 		status = http.StatusServiceUnavailable
 	case errors.As(err, &f):
@@ -375,7 +378,8 @@ func (c *Console) fail(w http.ResponseWriter, r *request, err error) {
 		status, p.Error = http.StatusGatewayTimeout, fmt.Sprintf("The cluster has not answered within %v.", requestTime)
 		p.Help = "A node may hang: the overview says which can't be reached."
 	}
-	c.render(w, r, status, "problem", view{Title: "That did not work", Data: p, Live: status == http.StatusServiceUnavailable && !errors.Is(err, client.ErrUnread)})
+	c.render(w, r, status, "problem", view{Title: "The request failed", Data: p,
+		Live: status == http.StatusServiceUnavailable && !errors.Is(err, client.ErrUnread)})
 }
 
 // problem is the content of an error page.
@@ -385,11 +389,11 @@ type problem struct {
 	Command string `json:"command,omitempty"`
 }
 
-// parseForm refuses a form that is cut, which would change something else than the person has meant.
+// parseForm rejects a truncated form, which could make a different change than the user intended.
 func parseForm(r *http.Request) error {
 	err := r.ParseForm()
 	if _, cut := errors.AsType[*http.MaxBytesError](err); cut {
-		return failure{http.StatusRequestEntityTooLarge, fmt.Errorf("the form has more than %s, which pages don't send: use the command line", client.Size(maxForm))}
+		return failure{http.StatusRequestEntityTooLarge, fmt.Errorf("the form exceeds the console's limit of %s: use the command line", client.Size(maxForm))}
 	}
 	return err
 }

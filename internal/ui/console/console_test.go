@@ -54,7 +54,8 @@ func serveOf(t *testing.T, size int, edit ...func(*config.Node)) *site {
 		t.Fatal(err)
 	}
 	t.Cleanup(cl.Close)
-	s := &site{t: t, node: n, all: nodes, Cluster: &client.Cluster{Client: cl, Admin: kadm.NewClient(cl), Timeout: bound, Note: func(string) {}}, addr: "http://" + n.AdminAddr()}
+	s := &site{t: t, node: n, all: nodes, Cluster: &client.Cluster{Client: cl, Admin: kadm.NewClient(cl), Timeout: bound,
+		Note: func(string) {}}, addr: "http://" + n.AdminAddr()}
 	jar, _ := cookiejar.New(nil)
 	s.client = http.Client{Jar: jar, Timeout: bound}
 	t.Cleanup(s.client.CloseIdleConnections)
@@ -150,7 +151,8 @@ func TestPagesAnswerPeopleAndPrograms(t *testing.T) {
 	if body := s.page("/"); !strings.Contains(body, "Name a topic") {
 		t.Errorf("an empty cluster shows\n%s", body)
 	}
-	if status, body := s.ask("POST", "/topics", url.Values{"name": {"orders"}, "partitions": {"3"}}); status != 200 || !strings.Contains(body, "chronik produce orders") {
+	if status, body := s.ask("POST", "/topics", url.Values{"name": {"orders"}, "partitions": {"3"}}); status != 200 ||
+		!strings.Contains(body, "chronik produce orders") {
 		t.Errorf("after a topic was created: %d\n%s", status, body)
 	}
 	s.ask("POST", "/topic/write?name=orders", url.Values{"key": {"ann"}, "value": {`{"id":9007199254740993,"customer":{"id":4711}}`}, "headers": {"trace=7"}})
@@ -171,9 +173,12 @@ func TestPagesAnswerPeopleAndPrograms(t *testing.T) {
 	if body := s.page("/topic/groups?name=orders"); !strings.Contains(body, "billing") {
 		t.Errorf("who reads the topic:\n%s", body)
 	}
-	for _, path := range []string{"/", "/schemas", "/topics", "/topic?name=orders", "/topic/partitions?name=orders", "/topic/settings?name=orders", "/topic/groups?name=orders", "/groups", "/group?name=billing", "/nodes", "/moves", "/access",
-		"/transactions", "/settings", "/group/offsets?name=billing&to=end", "/group/delete?name=billing", "/topic/delete?name=orders", "/topic/grow?name=orders&partitions=5", "/topic/trim?name=orders&before=end",
-		"/setting?of=brokers&config=log.retention.ms", "/setting/change?of=topic:orders&config=retention.ms&value=7d", "/node/drain?node=1", "/node/remove?node=1", "/moves/cancel", "/user/delete?user=ann"} {
+	for _, path := range []string{"/", "/schemas", "/topics", "/topic?name=orders", "/topic/partitions?name=orders",
+		"/topic/settings?name=orders", "/topic/groups?name=orders", "/groups", "/group?name=billing", "/nodes", "/moves", "/access",
+		"/transactions", "/settings", "/group/offsets?name=billing&to=end", "/group/delete?name=billing",
+		"/topic/delete?name=orders", "/topic/grow?name=orders&partitions=5", "/topic/trim?name=orders&before=end",
+		"/setting?of=brokers&config=log.retention.ms", "/setting/change?of=topic:orders&config=retention.ms&value=7d",
+		"/node/drain?node=1", "/node/remove?node=1", "/moves/cancel", "/user/delete?user=ann"} {
 		if body := s.page(path); !strings.Contains(body, "</html>") {
 			t.Errorf("%s is not whole:\n%s", path, body)
 		}
@@ -181,8 +186,9 @@ func TestPagesAnswerPeopleAndPrograms(t *testing.T) {
 			t.Errorf("%s as JSON: %d %s", path, status, body)
 		}
 	}
-	for _, path := range []string{"/nothing", "/topic?name=none", "/topic", "/group?name=none", "/record?name=orders&partition=9&offset=0", "/topic?name=orders&partition=7", "/topic?name=orders&from=never"} {
-		if status, body := s.ask("GET", path, nil); status < 400 || !strings.Contains(body, "That did not work") {
+	for _, path := range []string{"/nothing", "/topic?name=none", "/topic", "/group?name=none",
+		"/record?name=orders&partition=9&offset=0", "/topic?name=orders&partition=7", "/topic?name=orders&from=never"} {
+		if status, body := s.ask("GET", path, nil); status < 400 || !strings.Contains(body, "The request failed") {
 			t.Errorf("%s: %d\n%s", path, status, body)
 		}
 	}
@@ -192,7 +198,9 @@ func TestPagesAnswerPeopleAndPrograms(t *testing.T) {
 func TestLongFormsChangeNothing(t *testing.T) {
 	s := serve(t)
 	s.topic("t", 1)
-	if status, body := s.ask("POST", "/topic/write?name=t", url.Values{"value": {strings.Repeat("x", maxForm)}}); status != http.StatusRequestEntityTooLarge || !strings.Contains(body, "use the command line") {
+	if status, body := s.ask("POST", "/topic/write?name=t",
+		url.Values{"value": {strings.Repeat("x", maxForm)}}); status != http.StatusRequestEntityTooLarge ||
+		!strings.Contains(body, "use the command line") {
 		t.Errorf("%d\n%s", status, body)
 	}
 	if ends, err := s.Admin.ListEndOffsets(t.Context(), "t"); err != nil || ends["t"][0].Offset != 0 {
@@ -214,10 +222,13 @@ func TestUsersTextStaysText(t *testing.T) {
 	}
 	rate := 1.0
 	s.must(s.SetQuotas(t.Context(), client.Entity{"client-id": new(evil)}, map[string]*float64{"producer_byte_rate": &rate}))
-	for _, path := range []string{"/groups", "/topic?name=t", "/record?name=t&partition=0&offset=0", "/topic?" + url.Values{"name": {"t"}, "find": {evil}}.Encode(), "/group/delete?" + url.Values{"name": {evil}}.Encode(),
-		"/find?q=img", "/quotas", "/quota?" + url.Values{"client-id": {evil}}.Encode(), "/quota/change?" + url.Values{"client-id": {evil}, "fetch": {"1"}}.Encode(), "/user/delete?" + url.Values{"user": {evil}}.Encode()} {
+	for _, path := range []string{"/groups", "/topic?name=t", "/record?name=t&partition=0&offset=0",
+		"/topic?" + url.Values{"name": {"t"}, "find": {evil}}.Encode(), "/group/delete?" + url.Values{"name": {evil}}.Encode(),
+		"/find?q=img", "/quotas", "/quota?" + url.Values{"client-id": {evil}}.Encode(), "/quota/change?" +
+			url.Values{"client-id": {evil}, "fetch": {"1"}}.Encode(), "/user/delete?" + url.Values{"user": {evil}}.Encode()} {
 		body := s.page(path)
-		if shown := regexp.MustCompile(`<[^>]*>`).ReplaceAllString(body, ""); strings.Contains(body, "<img src=x") || strings.Contains(shown, "\u202e") || !strings.Contains(shown, "&lt;img src=x") {
+		if shown := regexp.MustCompile(`<[^>]*>`).ReplaceAllString(body, ""); strings.Contains(body, "<img src=x") ||
+			strings.Contains(shown, "\u202e") || !strings.Contains(shown, "&lt;img src=x") {
 			t.Errorf("%s:\n%s", path, body)
 		}
 	}
@@ -226,7 +237,8 @@ func TestUsersTextStaysText(t *testing.T) {
 // A web page from elsewhere can neither change anything nor read.
 func TestOtherSitesCannotAct(t *testing.T) {
 	s := serve(t)
-	if status, _ := s.ask("POST", "/topics", url.Values{"name": {"t"}}, "Sec-Fetch-Site", "cross-site", "Origin", "http://evil.example"); status != http.StatusForbidden {
+	if status, _ := s.ask("POST", "/topics", url.Values{"name": {"t"}}, "Sec-Fetch-Site", "cross-site", "Origin",
+		"http://evil.example"); status != http.StatusForbidden {
 		t.Errorf("a form of another site: %d", status)
 	}
 	if status, body := s.ask("GET", "/", nil, "Host", "evil.example", "User-Agent", "Mozilla/5.0"); status == http.StatusOK {
@@ -261,7 +273,9 @@ func TestAUserSeesWhatTheUserMay(t *testing.T) {
 	}
 	mode := config.AuthorizerTrial
 	s.must(s.Configure(t.Context(), "", config.AuthorizerMode, &mode))
-	s.must(s.CreateACLs(t.Context(), []auth.ACL{{Resource: auth.Resource{Type: auth.Topic, Name: "hers", Pattern: auth.Literal}, Principal: "User:ann", Host: "*", Operation: auth.Describe, Permission: auth.Allow}}))
+	s.must(s.CreateACLs(t.Context(),
+		[]auth.ACL{{Resource: auth.Resource{Type: auth.Topic, Name: "hers", Pattern: auth.Literal}, Principal: "User:ann",
+			Host: "*", Operation: auth.Describe, Permission: auth.Allow}}))
 	mode = config.AuthorizerEnforce
 	s.must(s.Configure(t.Context(), "", config.AuthorizerMode, &mode))
 	if status, _ := login("ann", "wrong"); status != http.StatusUnauthorized {
@@ -306,7 +320,9 @@ func TestOtherNodesCheckWhoAsks(t *testing.T) {
 	s.must(s.SetPassword(t.Context(), "ann", "secret-ann"))
 	allow := func(op auth.Operation) {
 		t.Helper()
-		s.must(s.CreateACLs(t.Context(), []auth.ACL{{Resource: auth.Resource{Type: auth.Topic, Name: "hers", Pattern: auth.Literal}, Principal: "User:ann", Host: "*", Operation: op, Permission: auth.Allow}}))
+		s.must(s.CreateACLs(t.Context(),
+			[]auth.ACL{{Resource: auth.Resource{Type: auth.Topic, Name: "hers", Pattern: auth.Literal}, Principal: "User:ann",
+				Host: "*", Operation: op, Permission: auth.Allow}}))
 	}
 	allow(auth.Describe)
 	for p := range 3 {
@@ -318,7 +334,8 @@ func TestOtherNodesCheckWhoAsks(t *testing.T) {
 		var body string
 		for end := time.Now().Add(bound); time.Now().Before(end) && status != want; { // a node learns of a user and of an ACL slightly later
 			s.ask("POST", "/login", url.Values{"user": {"ann"}, "password": {"secret-ann"}})
-			if status, body = s.ask("GET", fmt.Sprintf("/record?name=hers&partition=%d&offset=0", p), nil); status != 200 && strings.Contains(body, "a secret") {
+			if status, body = s.ask("GET", fmt.Sprintf("/record?name=hers&partition=%d&offset=0", p), nil); status != 200 &&
+				strings.Contains(body, "a secret") {
 				t.Fatal("a refusal has the record")
 			}
 			if want == http.StatusForbidden && status == 200 {
@@ -395,8 +412,10 @@ func TestAStreamsGroupShowsTasksAndStatuses(t *testing.T) {
 	_, err := s.Admin.FetchOffsets(t.Context(), "app") // waits for the coordinator
 	s.must(err)
 	none := []kmsg.TaskIDs{}
-	join := kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: "<m>", ShutdownApplication: true, ActiveTasks: none, StandbyTasks: none, WarmupTasks: none,
-		Topology: &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "7", SourceTopics: []string{"t"}}}}}
+	join := kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: "<m>", ShutdownApplication: true, ActiveTasks: none,
+		StandbyTasks: none, WarmupTasks: none,
+		Topology: &kmsg.StreamsGroupHeartbeatRequestTopology{
+			Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "7", SourceTopics: []string{"t"}}}}}
 	for range 100 {
 		resp, err := join.RequestWith(t.Context(), s.Client.SeedBrokers()[0])
 		if s.must(err); len(resp.ActiveTasks) > 0 {
@@ -441,7 +460,8 @@ func TestRecordsComeNewestFirst(t *testing.T) {
 	const n = 180
 	begin := time.Now().Add(-time.Hour).Truncate(time.Second)
 	for i := range n {
-		s.Client.Produce(t.Context(), &kgo.Record{Topic: "t", Partition: int32(i*i) % 3, Value: fmt.Appendf(nil, "r%03d", i), Timestamp: begin.Add(time.Duration(i) * time.Second)}, nil)
+		s.Client.Produce(t.Context(), &kgo.Record{Topic: "t", Partition: int32(i*i) % 3, Value: fmt.Appendf(nil, "r%03d", i),
+			Timestamp: begin.Add(time.Duration(i) * time.Second)}, nil)
 	}
 	s.must(s.Client.Flush(t.Context()))
 	next, want := "/topic?name=t", n-1
@@ -461,7 +481,9 @@ func TestRecordsComeNewestFirst(t *testing.T) {
 	if want != -1 {
 		t.Errorf("records from %d on are missing", want)
 	}
-	if body := s.page("/topic?name=t&from=" + url.QueryEscape(begin.Add(10*time.Second).UTC().Format(time.RFC3339))); strings.Contains(body, "r010") || !strings.Contains(body, "r009") {
+	if body := s.page("/topic?name=t&from=" +
+		url.QueryEscape(begin.Add(10*time.Second).UTC().Format(time.RFC3339))); strings.Contains(body, "r010") ||
+		!strings.Contains(body, "r009") {
 		t.Errorf("before a time:\n%s", body)
 	}
 }
@@ -505,7 +527,9 @@ func TestFollowingEndsWithTheRightToRead(t *testing.T) {
 	})
 	permit := func(topic string, p auth.Permission) {
 		t.Helper()
-		s.must(s.CreateACLs(t.Context(), []auth.ACL{{Resource: auth.Resource{Type: auth.Topic, Name: topic, Pattern: auth.Literal}, Principal: "User:ann", Host: "*", Operation: auth.Read, Permission: p}}))
+		s.must(s.CreateACLs(t.Context(),
+			[]auth.ACL{{Resource: auth.Resource{Type: auth.Topic, Name: topic, Pattern: auth.Literal}, Principal: "User:ann",
+				Host: "*", Operation: auth.Read, Permission: p}}))
 	}
 	for topic, end := range map[string]func(){
 		"new-password":  func() { s.must(s.SetPassword(t.Context(), "ann", "another-one")) },

@@ -17,9 +17,9 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
-// Keys and values with a schema are shown as JSON. A value has its schema with it, names one of
-// the cluster's registry, or the person gives one. A schema that a person gives stands in the
-// addresses of pages, so it holds on every node, and can be passed on with a link.
+// Keys and values with a schema are shown as JSON. The schema is embedded in the value, referenced in the
+// cluster's registry, or supplied by the user. A user-supplied schema is carried in page URLs, so it works
+// on every node and can be shared in a link.
 
 const (
 	// maxPacked bounds a schema in an address: the header of a request has 16 KB.
@@ -28,8 +28,8 @@ const (
 	maxGiven = 64
 )
 
-// given is a schema as a person has given it: its text, or its name in the registry. Message is the
-// message of Protobuf, which may be empty.
+// given is a user-supplied schema: its text, or its name in the registry. Message is the Protobuf message
+// type, which may be empty.
 type given struct{ Text, Message string }
 
 // pack writes a schema for an address.
@@ -43,7 +43,8 @@ func (g given) pack() (string, error) {
 	_ = z.Close()
 	out := base64.RawURLEncoding.EncodeToString(b.Bytes())
 	if len(out) > maxPacked {
-		return "", badRequest("the schema is too long: %s compressed, and %s fit into the address of a page. Leave out comments, and the types that these records don't use", client.Size(int64(len(out))), client.Size(maxPacked))
+		return "", badRequest("the schema is too long: %s compressed, and %s fit into a URL. Leave out comments, and "+
+			"the types that these records don't use", client.Size(int64(len(out))), client.Size(maxPacked))
 	}
 	return out, nil
 }
@@ -56,7 +57,7 @@ func unpack(s string) (given, error) {
 	}
 	message, text, ok := strings.Cut(string(b), "\n")
 	if err != nil || !ok {
-		return given{}, badRequest("the schema in the address of this page is damaged")
+		return given{}, badRequest("the schema in this page's URL is malformed")
 	}
 	return given{Text: text, Message: message}, nil
 }
@@ -94,7 +95,7 @@ type decoder struct {
 	r     *request
 	ctx   context.Context
 	Given given
-	only  *schema.Schema // that the person has given, nil if the values say which one they have
+	only  *schema.Schema // supplied by the user; nil if the values identify their schema
 	off   bool
 
 	mu      sync.Mutex
@@ -105,8 +106,8 @@ type decoder struct {
 	why     error  // the first of them
 }
 
-// decoder returns the decoder for a request, whose parameter schema is one that a person has given.
-// Programs get values as they are if they give none.
+// decoder returns the decoder for a request, whose schema parameter holds a user-supplied schema. API
+// clients that supply none get raw values.
 func (r *request) decoder(ctx context.Context) (*decoder, error) {
 	d := &decoder{r: r, ctx: ctx, found: map[client.SchemaID]*catalog.Version{}}
 	packed := r.FormValue("schema")
@@ -136,8 +137,8 @@ func (r *request) decoder(ctx context.Context) (*decoder, error) {
 	return d, err
 }
 
-// record replaces the key and the value of a record by their JSON, if they have a schema. A key
-// that does not fit is no fault, because binary numbers look like frames.
+// record replaces the key and the value of a record by their JSON, if they have a schema. A key that does
+// not match is not an error, because binary numbers look like the schema wire format.
 func (d *decoder) record(r *kgo.Record) {
 	if d.off || d.ctx.Err() != nil {
 		return
@@ -175,7 +176,7 @@ func (d *decoder) part(r *kgo.Record, part client.Part, of *schema.Schema) (_ []
 }
 
 // byID returns the schema of the registry with an id, nil if there is none. The registry is read
-// once for a page, which also checks that the person may still read it.
+// once for a page, which also checks that the user may still read it.
 func (d *decoder) byID(id client.SchemaID, part client.Part) (of *schema.Schema, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -209,13 +210,15 @@ func (d *decoder) remark() string {
 	case d.failed > 0:
 		return fmt.Sprintf("%s not fit the schema: %v", times(d.failed, "value does", "values do"), d.why)
 	case d.unknown != "":
-		return fmt.Sprintf("Some values may name schema %s of a registry, which is not in this cluster, or which you may not read. Decode takes its text.", d.unknown)
+		return fmt.Sprintf("Some values may name schema %s of a registry, which is not in this cluster, or which you "+
+			"may not read. Decode takes its text.", d.unknown)
 	}
 	return ""
 }
 
-// decode takes the schema that a person gives, and shows the records with it.
+// decode takes the schema that a user gives, and shows the records with it.
 func decode(r *request) (string, error) {
 	packed, err := given{r.PostFormValue("text"), r.PostFormValue("message")}.pack()
-	return string(path("/topic", "name", r.FormValue("name"), "find", r.FormValue("find"), "partition", r.FormValue("partition"), "order", r.FormValue("order"), "schema", packed)), err
+	return string(path("/topic", "name", r.FormValue("name"), "find", r.FormValue("find"), "partition",
+		r.FormValue("partition"), "order", r.FormValue("order"), "schema", packed)), err
 }

@@ -35,7 +35,8 @@ func TestValuesAreShownWithTheSchemaThatIsGiven(t *testing.T) {
 		return status, html.UnescapeString(body)
 	}
 	status, body := give(personSchema)
-	if status != http.StatusOK || !strings.Contains(body, `{"id":4711,"name":"ann"}`) || !strings.Contains(body, "1 value does not fit the schema") || !strings.Contains(body, "no Avro") {
+	if status != http.StatusOK || !strings.Contains(body, `{"id":4711,"name":"ann"}`) ||
+		!strings.Contains(body, "1 value does not fit the schema") || !strings.Contains(body, "no Avro") {
 		t.Errorf("with a schema: %d\n%s", status, body)
 	}
 	packed, err := given{Text: personSchema}.pack()
@@ -44,11 +45,12 @@ func TestValuesAreShownWithTheSchemaThatIsGiven(t *testing.T) {
 	if body := s.page("/topic?name=t&find=" + url.QueryEscape("id = 4711") + schema); !strings.Contains(body, "4711") {
 		t.Errorf("a search in decoded values:\n%s", body)
 	}
-	if body := s.page("/record?name=t&partition=0&offset=0" + schema); !strings.Contains(html.UnescapeString(body), `"name"</span>: <span class="j-string">"ann"`) {
+	if body := s.page("/record?name=t&partition=0&offset=0" + schema); !strings.Contains(html.UnescapeString(body),
+		`"name"</span>: <span class="j-string">"ann"`) {
 		t.Errorf("a record:\n%s", body)
 	}
 	for _, bad := range []string{"{", "hello world", strings.Repeat("// no schema\n", 1<<20), "t-value"} {
-		if status, body := give(bad); status < 400 || !strings.Contains(body, "That did not work") {
+		if status, body := give(bad); status < 400 || !strings.Contains(body, "The request failed") {
 			t.Errorf("%.20q: %d\n%s", bad, status, body)
 		}
 	}
@@ -71,7 +73,8 @@ func TestValuesAreShownWithTheSchemasOfARegistry(t *testing.T) {
 	register(17, 1, personSchema)
 	framed := append([]byte{0, 0, 0, 0, 17}, annAvro...)
 	s.write(&kgo.Record{Topic: "t", Value: framed}, &kgo.Record{Topic: "t", Value: []byte("\x00\x00\x00\x00\x12\x02")})
-	if body := html.UnescapeString(s.page("/topic?name=t")); !strings.Contains(body, `{"id":4711,"name":"ann"}`) || !strings.Contains(body, "schema 18 of a registry") {
+	if body := html.UnescapeString(s.page("/topic?name=t")); !strings.Contains(body, `{"id":4711,"name":"ann"}`) ||
+		!strings.Contains(body, "schema 18 of a registry") {
 		t.Errorf("the values:\n%s", body)
 	}
 	register(18, 2, `{"type":"record","name":"Person","fields":[{"name":"id","type":"long"}]}`)
@@ -87,8 +90,11 @@ func TestValuesAreShownWithTheSchemasOfARegistry(t *testing.T) {
 		t.Errorf("a program gets\n%s", body)
 	}
 	s.must(s.SetPassword(t.Context(), "ann", "secret-ann"))
-	s.must(s.CreateACLs(t.Context(), []auth.ACL{{Resource: auth.Resource{Type: auth.Topic, Name: "t", Pattern: auth.Literal}, Principal: "User:ann", Host: "*", Operation: auth.Read, Permission: auth.Allow}}))
-	if status, body := s.ask("POST", "/login", url.Values{"user": {"ann"}, "password": {"secret-ann"}, "to": {"/topic?name=t"}}); status != 200 || strings.Contains(html.UnescapeString(body), `"id"`) || !strings.Contains(body, "00000000") {
+	s.must(s.CreateACLs(t.Context(), []auth.ACL{{Resource: auth.Resource{Type: auth.Topic, Name: "t", Pattern: auth.Literal},
+		Principal: "User:ann", Host: "*", Operation: auth.Read, Permission: auth.Allow}}))
+	if status, body := s.ask("POST", "/login", url.Values{"user": {"ann"}, "password": {"secret-ann"},
+		"to": {"/topic?name=t"}}); status != 200 || strings.Contains(html.UnescapeString(body), `"id"`) ||
+		!strings.Contains(body, "00000000") {
 		t.Errorf("who may not read the schemas sees: %d\n%s", status, body)
 	}
 }

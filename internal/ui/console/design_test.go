@@ -50,7 +50,9 @@ func TestAFindingLeadsToMoreReplicas(t *testing.T) {
 		status, _ := s.ask("POST", "/topic/replicas", s.fields(s.page(to), "/topic/replicas"))
 		return status == http.StatusOK
 	})
-	until("the finding stays", func(body string) bool { return strings.Contains(body, "All is well") && !strings.Contains(body, to) })
+	until("the finding stays", func(body string) bool {
+		return strings.Contains(body, "The cluster is healthy") && !strings.Contains(body, to)
+	})
 }
 
 // A rule is added only with the effect that the page has shown.
@@ -71,7 +73,7 @@ func TestRulesAreShownBeforeTheyChange(t *testing.T) {
 	}
 	const add = "/access/add?who=ann&permission=Allow&op=Read&kind=Topic&name=orders"
 	body := s.page(add)
-	for _, want := range []string{"ann Write becomes refused", "without rules of their own Read becomes refused", "chronik acl allow ann read --topic orders"} {
+	for _, want := range []string{"ann Write becomes refused", "without ACLs of their own Read becomes refused", "chronik acl allow ann read --topic orders"} {
 		if !strings.Contains(text(body), want) {
 			t.Errorf("the first rule's page lacks %q: %s", want, text(body))
 		}

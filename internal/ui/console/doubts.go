@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	// doubtsHeader tells programs what the page tells people: the likely mistakes in a search.
+	// warningsHeader gives API clients the warnings that the page shows about likely mistakes in a search.
 	doubtsHeader = "X-Search-Doubts"
-	// maxDoubts is about the most bytes of that header. Proxies refuse answers with long headers.
+	// maxWarnings is about the most bytes of that header. Proxies refuse answers with long headers.
 	maxDoubts = 1000
 )
 
-// tellDoubts sets doubtsHeader if there are doubts about a search, which may be nil. The text
+// setSearchWarnings sets warningsHeader if there are warnings about a search, which may be nil. The text
 // repeats parts of the search, so all but printable ASCII is escaped.
 func tellDoubts(h http.Header, s *search.Search) {
 	if s == nil {

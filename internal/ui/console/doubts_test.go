@@ -16,10 +16,10 @@ func TestProgramsLearnWhyASearchFindsNothing(t *testing.T) {
 	for _, c := range []struct{ path, find, want string }{
 		{"/topic", "", ""},
 		{"/topic", "total > 5", ""},
-		{"/topic", "total > 1 and", "It is no expression, because"},
+		{"/topic", "total > 1 and", "It is not an expression, because"},
 		{"/topic", "größe > 5", `has gr\u00f6\u00dfe.`},
 		{"/topic", strings.Repeat("x", 3*maxDoubts) + " > 5", "xxx..."},
-		{"/topic/follow", "total > 1 and", "It is no expression, because"},
+		{"/topic/follow", "total > 1 and", "It is not an expression, because"},
 	} {
 		req, err := http.NewRequestWithContext(t.Context(), "GET", s.addr+c.path+"?name=t&find="+url.QueryEscape(c.find), nil)
 		s.must(err)

@@ -34,7 +34,8 @@ func (c *Console) export(w http.ResponseWriter, hr *http.Request) {
 			defer func() { <-c.exports }()
 		case <-r.ctx.Done():
 			r.ctx = hr.Context() // the cluster is not at fault
-			c.fail(w, r, failure{http.StatusTooManyRequests, errors.New("this node is busy with other exports: try again later, or use chronik consume --where")})
+			c.fail(w, r, failure{http.StatusTooManyRequests,
+				errors.New("this node is busy with other exports: try again later, or use chronik consume --where")})
 			return
 		}
 		ctx, cancel := context.WithTimeout(hr.Context(), exportTime)
@@ -63,7 +64,7 @@ type attachment struct {
 
 func (a *attachment) Write(b []byte) (int, error) {
 	if !a.r.console.still(a.r) {
-		return 0, failure{http.StatusUnauthorized, errors.New("the login has ended")}
+		return 0, failure{http.StatusUnauthorized, errors.New("the session has ended")}
 	}
 	if !a.begun {
 		a.begun = true
@@ -105,7 +106,8 @@ func writeRow(w io.Writer, rec *kgo.Record) error {
 	if len(rec.Headers) > 0 {
 		headers, _ = json.Marshal(client.NewRecord(rec).Headers) // strings and bytes
 	}
-	_, err := fmt.Fprintf(w, "%s,%d,%d,%s,%s,%s\r\n", rec.Timestamp.UTC().Format("2006-01-02T15:04:05.000Z"), rec.Partition, rec.Offset, cell(rec.Key), cell(rec.Value), cell(headers))
+	_, err := fmt.Fprintf(w, "%s,%d,%d,%s,%s,%s\r\n", rec.Timestamp.UTC().Format("2006-01-02T15:04:05.000Z"), rec.Partition,
+		rec.Offset, cell(rec.Key), cell(rec.Value), cell(headers))
 	return err
 }
 

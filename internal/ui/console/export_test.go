@@ -16,7 +16,7 @@ func TestAMistakenSearchExportsNoEmptyFile(t *testing.T) {
 	const export = "/topic/export?name=t&format=csv&find="
 	s.shows(export+url.QueryEscape("total > 500"), "time,partition")
 	s.shows(export+url.QueryEscape("sum > 250 or total > 250"), ":300")
-	for find, says := range map[string]string{"total => 250": "no expression", "totl > 250": "has totl"} {
+	for find, says := range map[string]string{"total => 250": "not an expression", "totl > 250": "has totl"} {
 		if status, body := s.ask("GET", export+url.QueryEscape(find), nil); status != http.StatusBadRequest || !strings.Contains(body, says) {
 			t.Errorf("%s: %d\n%s", find, status, body)
 		}

@@ -64,7 +64,8 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t client.Topic) erro
 			from[p] = kgo.NewOffset().At(end.Offset)
 		}
 	}
-	cl, err := c.people.client(r.as(), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{t.Name: from}), kgo.FetchMaxWait(2*time.Second), kgo.FetchMaxBytes(4<<20))
+	cl, err := c.people.client(r.as(), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{t.Name: from}),
+		kgo.FetchMaxWait(2*time.Second), kgo.FetchMaxBytes(4<<20))
 	if err != nil {
 		return err
 	}
@@ -117,7 +118,7 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t client.Topic) erro
 	return nil
 }
 
-// final says whether a topic can't be followed any more after an error: the person may not read it,
+// final says whether a topic can't be followed any more after an error: the user may not read it,
 // it was deleted, or its next record is too large.
 func final(err error) bool {
 	return refused(err) || errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) ||

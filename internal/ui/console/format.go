@@ -59,7 +59,8 @@ func functions(zone *time.Location, at Node) template.FuncMap {
 
 // state writes the state of a group in words.
 func state(s string) string {
-	if w, ok := map[string]string{"PreparingRebalance": "Rebalancing", "CompletingRebalance": "Rebalancing", "NotReady": "Not ready", "Assigning": "Rebalancing", "Reconciling": "Rebalancing",
+	if w, ok := map[string]string{"PreparingRebalance": "Rebalancing", "CompletingRebalance": "Rebalancing",
+		"NotReady": "Not ready", "Assigning": "Rebalancing", "Reconciling": "Rebalancing",
 		"Stable": "Reading", "Empty": "No members", "": "–"}[s]; ok {
 		return w
 	}

@@ -32,8 +32,8 @@ func (g graphs) Times() []time.Time {
 	return []time.Time{g.End.Add(-time.Hour), g.End.Add(-time.Hour / 2), g.End}
 }
 
-// graphsOf draws the traffic of topics, or a group's lag in them. The history knows no permissions,
-// so the cluster must have described all of them to the person during this request.
+// graphsOf draws the traffic of topics, or a group's lag in them. The history does not check ACLs, so the
+// cluster must have described all of them to the user during this request.
 func graphsOf(r *request, group string, topics ...string) *graphs {
 	g := &graphs{End: history.Latest(r.Clock.Now()), Step: history.Step.Seconds()}
 	a, lacking := r.console.node.History(r.ctx, history.Query{Group: group, Topics: topics, End: g.End})
@@ -42,13 +42,16 @@ func graphsOf(r *request, group string, topics ...string) *graphs {
 	} else {
 		records := func(v float64) string { return amount(v) + "/s" }
 		bytes := func(v float64) string { return size(int64(math.Ceil(v))) + "/s" }
-		g.All = []graph{draw("Records written", a.Lines[history.RecordsIn][:], records), draw("Bytes written", a.Lines[history.BytesIn][:], bytes), draw("Bytes read", a.Lines[history.BytesOut][:], bytes)}
+		g.All = []graph{draw("Records written", a.Lines[history.RecordsIn][:], records),
+			draw("Bytes written", a.Lines[history.BytesIn][:], bytes), draw("Bytes read", a.Lines[history.BytesOut][:], bytes)}
 	}
 	if len(lacking) > 0 {
-		g.Remarks = append(g.Remarks, fmt.Sprintf("Values may be too low: %s (%s) did not answer, or did not run all the time.", times(len(lacking), "node", "nodes"), client.List(lacking)))
+		g.Remarks = append(g.Remarks,
+			fmt.Sprintf("Values may be too low: %s (%s) did not answer, or did not run all the time.",
+				times(len(lacking), "node", "nodes"), client.List(lacking)))
 	}
 	if a.Crowded {
-		g.Remarks = append(g.Remarks, "Values may be missing: a node tells apart only 1,000 topics, and the 1,000 largest lags.")
+		g.Remarks = append(g.Remarks, "Values may be missing: a node tracks only 1,000 topics, and the 1,000 largest lags.")
 	}
 	return g
 }
@@ -117,7 +120,7 @@ func traffic(r *request) (view, error) {
 	return view{Title: visible(t.Name), Nav: "Topics", Live: true, Data: trafficPage{t, "traffic", g}}, nil
 }
 
-// lagGraph draws a group's lag in the topics whose offsets the person was told, or returns nil. The
+// lagGraph draws a group's lag in the topics whose offsets the user may see, or returns nil. The
 // assignments of members may name other topics too.
 func lagGraph(r *request, g *client.GroupDetail) *graphs {
 	var topics []string

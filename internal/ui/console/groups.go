@@ -176,7 +176,7 @@ func planOffsets(r *request) (view, error) {
 	}
 	rows, err := r.PlanSeek(r.ctx, seeker, only, partitions, to, 0)
 	if to == "" {
-		err = errors.New("say where to: start, end, an offset, or a time such as yesterday, 2h or 2026-01-31T12:00")
+		err = errors.New("specify a position: start, end, an offset, or a time such as yesterday, 2h or 2026-01-31T12:00")
 	}
 	if err != nil {
 		return view{}, failure{400, err}
@@ -215,7 +215,7 @@ func planOffsets(r *request) (view, error) {
 	p.Button = "Move " + times(len(move.Rows), "offset", "offsets")
 	switch {
 	case len(move.Rows) == 0:
-		p.Blocked = "All offsets are there already."
+		p.Blocked = "All offsets are already at that position."
 	case len(g.Members) > 0:
 		var hosts []string
 		for _, m := range g.Members[:min(len(g.Members), 5)] {
@@ -223,7 +223,7 @@ func planOffsets(r *request) (view, error) {
 		}
 		p.Blocked = fmt.Sprintf("Stop its %s first, and come back: %s", times(len(g.Members), "member", "members"), strings.Join(hosts, ", "))
 	}
-	return confirmView("Move offsets", "Groups", p), nil
+	return confirmView("Reset offsets", "Groups", p), nil
 }
 
 // seekScope reads which topic and partition a form moves, and returns the flags that say the same.
@@ -240,7 +240,7 @@ func seekScope(r *request, g *client.GroupDetail) (topics []string, partitions [
 		return nil, nil, "", badRequest("%q is not the number of a partition", visible(text))
 	}
 	if topics == nil && len(client.LagOf(*g).Topics) > 1 {
-		return nil, nil, "", badRequest("the group reads several topics: choose the one whose partition %d shall move", n)
+		return nil, nil, "", badRequest("the group reads several topics: choose the one whose partition %d to reset", n)
 	}
 	return topics, []int32{int32(n)}, fmt.Sprintf("%s --partition %d", flags, n), nil
 }
@@ -284,7 +284,8 @@ func planDeleteGroup(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	p := plan{What: fmt.Sprintf("Group %s and its offsets in %s are deleted. When it comes back, it has no committed offsets.", visible(g.Group), times(len(g.Partitions), "partition", "partitions")),
+	p := plan{What: fmt.Sprintf("Group %s and its offsets in %s are deleted. When it comes back, it has no committed offsets.",
+		visible(g.Group), times(len(g.Partitions), "partition", "partitions")),
 		Fields: [][2]string{{"name", g.Group}}, Type: g.Group, Button: "Delete the group", Command: "chronik group delete " + quote(g.Group) + " --execute",
 		Back: string(path("/group", "name", g.Group))}
 	if len(g.Members) > 0 {

@@ -12,9 +12,9 @@ import (
 // begins no escape.
 var jsonEscape = regexp.MustCompile(`\\u[dD][89abAB][[:xdigit:]]{2}\\u[dD][c-fC-F][[:xdigit:]]{2}|\\u[[:xdigit:]]{4}|\\.`)
 
-// withLetters returns JSON with characters in place of their \u escapes, which Python writes for
-// all but ASCII. It is the same JSON value: quotes, backslashes and invisible characters stay
-// escaped. Other bytes are returned as they are. cut says that b is only the beginning of a value.
+// unescapeUnicode returns JSON with characters in place of their \u escapes, which Python writes for all
+// but ASCII. It is the same JSON value: quotes, backslashes and invisible characters stay escaped. Other
+// bytes are returned as they are. cut says that b is only the beginning of a value.
 func withLetters(b []byte, cut bool) []byte {
 	if !bytes.Contains(b, []byte(`\u`)) || !isJSON(b, cut) {
 		return b

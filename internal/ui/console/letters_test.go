@@ -36,7 +36,8 @@ func TestPeopleSeeLettersAndProgramsWhatWasWritten(t *testing.T) {
 	s := serve(t)
 	s.topic("t", 1)
 	const value = `{"name": "M\u00fcller \u003cimg"}`
-	s.write(&kgo.Record{Topic: "t", Key: []byte(`"K\u00f6ln"`), Value: []byte(value), Headers: []kgo.RecordHeader{{Key: "h", Value: []byte(`["\u00e9t\u00e9"]`)}}})
+	s.write(&kgo.Record{Topic: "t", Key: []byte(`"K\u00f6ln"`), Value: []byte(value),
+		Headers: []kgo.RecordHeader{{Key: "h", Value: []byte(`["\u00e9t\u00e9"]`)}}})
 	for _, path := range []string{"/topic?name=t", "/record?name=t&partition=0&offset=0"} {
 		s.shows(path, "Müller <img", "Köln", "été")
 		if body := s.page(path); strings.Contains(body, `\u00`) || strings.Contains(body, "ller <img") {

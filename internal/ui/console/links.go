@@ -38,7 +38,7 @@ var (
 	connects = regexp.MustCompile(`^ *(?:kcat|chronik (?:acl|cluster|config|consume|group|produce|quota|reassign|schema|topic|txn|user)) `)
 )
 
-// addressed adds the address of a node to the commands of a line that people copy. Without it, they
+// addressed adds the address of a node to the commands of a line that users copy. Without it, they
 // would act on the default cluster of the shell.
 func addressed(line, addr string) string {
 	return simpleCommand.ReplaceAllStringFunc(line, func(command string) string {

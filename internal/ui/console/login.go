@@ -24,10 +24,10 @@ import (
 	"github.com/chronik-go/chronik/internal/node/httpserver"
 )
 
-// A login is a cookie with the user, its end, and a key that follows from the password. The cookie
-// is encrypted with the cluster's secret, so every node accepts it. Nodes store only the key's
-// hash, so a reader of a backup can't make a cookie. A new password or the deletion of the user
-// ends the login. When a person logs out, the cluster remembers that.
+// A login session is a cookie that holds the user name, an expiry time, and a key derived from the
+// password. The cookie is encrypted with the cluster's secret, so every node accepts it. Nodes store only
+// the key's hash, so a cookie can't be forged from a backup. Changing the password or deleting the user
+// ends the session. Logouts are recorded in the cluster.
 
 // loginTime is how long a login lasts.
 const loginTime = 12 * time.Hour
@@ -65,7 +65,7 @@ func (s session) cookie(users *auth.Users) string {
 	return base64.RawURLEncoding.EncodeToString(seal(users).Seal(nil, nil, plain, nil))
 }
 
-// ended returns how the cluster remembers that the person has logged out.
+// ended returns the form in which the cluster records this session's logout.
 func (s session) ended() auth.EndedLogin {
 	return auth.EndedLogin{ID: string(s.head()[8:]), Ends: int64(s.ends)}
 }
@@ -112,7 +112,7 @@ func (c *Console) awaitUsers(r *request) error {
 // login is the content of the login page.
 type login struct {
 	To, User, Error string
-	// Closed is the reason for which no login is possible here, with the remedy. It is empty if
+	// Closed is the reason for which no login is possible here, with a suggested action. It is empty if
 	// logins are possible.
 	Closed, Open string
 }
@@ -132,13 +132,16 @@ func (c *Console) loginPage(w http.ResponseWriter, r *http.Request, v *httpserve
 	case c.node.Reaches(c.node.ID()) != nil:
 		l.Closed = "The node is still starting. Try again in a moment."
 	case !v.Secure:
-		l.Closed = "This page is not encrypted, so it takes no passwords. Give the server certificates (--certs-dir), or open a tunnel to it:"
+		l.Closed = "This page is not encrypted, so it does not accept passwords. Give the server certificates " +
+			"(--certs-dir), or open a tunnel to it:"
 		l.Open = "ssh -L 9644:localhost:9644 " + host
 	case v.NoPasswords:
-		l.Closed = "No Kafka listener of this node admits you by a password alone, so the console takes no passwords. To open it for passwords and certificates, start the server with:"
+		l.Closed = "No Kafka listener of this node accepts a password alone from you, so neither does the console. To " +
+			"allow passwords and certificates, start the server with:"
 		l.Open = "--console-access users"
 	case c.node.Users().Len() == 0:
-		l.Closed = "This cluster has no users to log in as. Create one, or start the server with --console-access everyone to admit every client that reaches this address:"
+		l.Closed = "This cluster has no users to log in as. Create one, or start the server with --console-access " +
+			"everyone to admit every client that reaches this address:"
 		l.Open = "chronik user create ann"
 	}
 	if wantsJSON(r) {
@@ -165,7 +168,8 @@ func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	users := c.node.Users()
-	s := session{user: l.User, key: users.ClientKey(l.User, r.FormValue("password")), number: rand.Uint64(), ends: uint64(clock.Earliest(c.node.Clock()).Add(loginTime).Unix())}
+	s := session{user: l.User, key: users.ClientKey(l.User, r.FormValue("password")), number: rand.Uint64(),
+		ends: uint64(clock.Earliest(c.node.Clock()).Add(loginTime).Unix())}
 	// Without a path the cookie is for the console's root, and not for other programs of a proxy.
 	http.SetCookie(w, &http.Cookie{Name: c.cookieName(), Value: s.cookie(users), MaxAge: int(loginTime / time.Second),
 		HttpOnly: true, Secure: v.Encrypted, SameSite: http.SameSiteLaxMode})
@@ -180,7 +184,9 @@ func (c *Console) logOut(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), requestTime)
 		defer cancel()
 		if err := c.node.EndLogin(ctx, []byte(s.ended().ID), time.Unix(int64(s.ends), 0)); err != nil {
-			c.loginPage(w, r, v, http.StatusOK, login{To: "/", Error: fmt.Sprintf("This browser is logged out. A copy of its cookie would work for up to 12 hours, or until you change the password, because the cluster could not be told: %v", err)})
+			c.loginPage(w, r, v, http.StatusOK, login{To: "/", Error: fmt.Sprintf("This browser is logged out. A copy "+
+				"of its cookie would work for up to 12 hours, or until you change the password, because the cluster "+
+				"could not be told: %v", err)})
 			return
 		}
 	}

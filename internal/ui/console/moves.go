@@ -59,7 +59,7 @@ func throttle(r *request) (string, error) {
 	}
 	rows, err := r.Moving(r.ctx, nil)
 	if err == nil && len(rows) == 0 {
-		err = badRequest("nothing is moving, so there is nothing to throttle")
+		err = badRequest("there is no reassignment to throttle")
 	}
 	if err != nil {
 		return "", err
@@ -72,15 +72,16 @@ func planCancel(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	p := plan{What: "These partitions go back to the nodes that they were on.", Head: []string{"Topic", "Partition#", "Gets no replica on"}, Button: "Cancel " + times(len(rows), "move", "moves"),
+	p := plan{What: "These partitions return to their original replicas.", Head: []string{"Topic", "Partition#",
+		"Cancelled replicas"}, Button: "Cancel " + times(len(rows), "move", "moves"),
 		Command: "chronik reassign cancel", Back: "/moves", Fields: [][2]string{{"seen", seen(moveNames(rows))}}}
 	for _, m := range rows[:min(len(rows), perPage)] {
 		p.Rows = append(p.Rows, []string{m.Topic, count(m.Partition), client.List(m.Adding)})
 	}
 	if len(rows) == 0 {
-		p.Blocked = "Nothing is moving."
+		p.Blocked = "No reassignment is in progress."
 	}
-	return confirmView("Cancel moves", "Moves", p), nil
+	return confirmView("Cancel reassignments", "Moves", p), nil
 }
 
 func moveNames(rows []client.Move) (out []string) {
@@ -129,7 +130,7 @@ func planReplicas(r *request) (view, error) {
 		return view{}, err
 	}
 	name := r.FormValue("name")
-	p := plan{Head: []string{"Partition#", "Is on", "Will be on"}, Button: "Add the replicas", Back: "/",
+	p := plan{Head: []string{"Partition#", "Is on", "New replicas"}, Button: "Add the replicas", Back: "/",
 		Fields: [][2]string{{"name", name}, {"seen", mark}}}
 	var bytes int64
 	for i, m := range rows {

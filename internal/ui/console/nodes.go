@@ -17,7 +17,7 @@ type nodesPage struct {
 type nodeRow struct {
 	*client.Node
 	Why     string // why it should not be stopped now, empty if it may be
-	Unknown bool   // the person may not see enough for an answer
+	Unknown bool   // the user may not see enough for an answer
 }
 
 var nodeColumns = columns[nodeRow]{
@@ -85,9 +85,11 @@ func planDrain(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	return confirmView("Empty a node", "Nodes", plan{
-		What:  fmt.Sprintf("Node %d hands over the %s that it leads, and its %s move to other nodes. It gets nothing new until you take that back.", n.ID, times(n.Leads, "partition", "partitions"), times(n.Replicas, "replica", "replicas")),
-		Notes: []string{"When it is empty, it can be stopped and removed."}, Fields: [][2]string{{"node", fmt.Sprint(n.ID)}}, Button: fmt.Sprintf("Empty node %d", n.ID),
+	return confirmView("Drain a node", "Nodes", plan{
+		What: fmt.Sprintf("Node %d transfers leadership of %s, and its %s are reassigned to other nodes. Nothing new "+
+			"is assigned to it until you cancel the drain.", n.ID, times(n.Leads, "partition", "partitions"), times(n.Replicas, "replica", "replicas")),
+		Notes: []string{"Once it is drained, it can be stopped and removed."}, Fields: [][2]string{{"node", fmt.Sprint(n.ID)}},
+		Button:  fmt.Sprintf("Drain node %d", n.ID),
 		Command: fmt.Sprintf("chronik cluster drain %d --wait", n.ID), Back: "/nodes"}), nil
 }
 
@@ -114,14 +116,15 @@ func planRemove(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	p := plan{What: fmt.Sprintf("Node %d (%s) leaves the cluster for good. The cluster refuses its data directory from then on.", n.ID, n.Address),
+	p := plan{What: fmt.Sprintf("Node %d (%s) is permanently removed. The cluster rejects its data directory afterwards.", n.ID, n.Address),
 		Fields: [][2]string{{"node", fmt.Sprint(n.ID)}}, Type: fmt.Sprint(n.ID), Button: fmt.Sprintf("Remove node %d", n.ID),
 		Command: fmt.Sprintf("chronik cluster remove %d --execute", n.ID), Back: "/nodes"}
 	switch {
 	case n.Up:
-		p.Blocked = "The node runs. Empty it first, and then stop it."
+		p.Blocked = "The node is running. Drain it first, and then stop it."
 	case n.Replicas > 0:
-		p.Blocked = fmt.Sprintf("It still holds %s. They are rebuilt on other nodes when it has been down for 15 minutes, if there are enough nodes.", times(n.Replicas, "replica", "replicas"))
+		p.Blocked = fmt.Sprintf("It still holds %s. They are rebuilt on other nodes when it has been down for 15 "+
+			"minutes, if there are enough nodes.", times(n.Replicas, "replica", "replicas"))
 	}
 	return confirmView("Remove a node", "Nodes", p), nil
 }

@@ -5,7 +5,7 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
-// overview lists the problems of the cluster with their remedies, the most urgent first.
+// overview lists the problems of the cluster with suggested actions, the most urgent first.
 func overview(r *request) (view, error) {
 	o, err := r.Overview(r.ctx)
 	if refused(err) && !wantsJSON(r.Request) { // this is the first page of most users after the login
@@ -45,10 +45,10 @@ type overviewPage struct {
 	Internal        int // the partitions of internal topics, which Report and the findings count too
 	Empty, Partial  bool
 	Graphs          *graphs
-	Refusal         problem // set in place of Report for a person without permission to describe the cluster
+	Refusal         problem // set in place of Report for a user without permission to describe the cluster
 }
 
-// finding has a button if the console has a page for its remedy.
+// finding has a button if the console has a page for its suggested action.
 type finding struct {
 	client.Finding
 	Button, To string
@@ -64,7 +64,7 @@ func withButton(f client.Finding) finding {
 	case client.RemoveNode:
 		return to("Remove node "+f.Of+"…", "/node/remove", "node", f.Of)
 	case client.ResumeMoves:
-		return to("Let partitions move", "/moves")
+		return to("Resume balancing", "/moves")
 	case client.AddReplicas:
 		return to("Add replicas to "+f.Of+"…", "/topic/replicas", "name", f.Of)
 	case client.LowerRetention:
@@ -74,7 +74,7 @@ func withButton(f client.Finding) finding {
 	case client.ShowNodes:
 		return to("Show the nodes", "/nodes")
 	case client.ShowMoves:
-		return to("Show the moves", "/moves")
+		return to("Show reassignments", "/moves")
 	}
 	return finding{Finding: f}
 }

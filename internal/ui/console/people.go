@@ -21,17 +21,16 @@ import (
 )
 
 const (
-	// idleTime is how long the connections of a person without requests are kept.
+	// idleTime is how long an idle user's connections are kept.
 	idleTime = 5 * time.Minute
-	// maxPeople bounds for how many people connections are kept.
+	// maxPooledUsers limits the number of users whose connections are kept.
 	maxPeople = 64
 	// maxRequest bounds a request of a page to the cluster: that of a record that is written.
 	maxRequest = 8 << 20
 )
 
-// people has a client of Kafka's protocol for each recent user of the console. The client's
-// connections end in this process, where the node answers their requests or passes them on to other
-// nodes.
+// clientPool holds a Kafka client for each recent console user. The client's connections terminate in this
+// process, where the node handles their requests or forwards them to other nodes.
 type people struct {
 	node   Node
 	ctx    context.Context
@@ -51,8 +50,8 @@ type person struct {
 	schemas  sync.Mutex
 	registry client.Registry // guarded by schemas
 
-	// Guarded by people.mu.
-	key   string // in people.by
+	// Guarded by clientPool.mu.
+	key   string // in clientPool.by
 	using int
 	since time.Time // when using became 0
 	idle  *time.Timer
@@ -78,8 +77,8 @@ func (p *people) close() {
 	p.wg.Wait()
 }
 
-// get returns the clients of a person. put must be called after their use. entered is called if the
-// person has asked for nothing lately, and may be nil.
+// get returns a user's clients, which the caller must release with put. entered, which may be nil, is
+// called if the user has made no recent request.
 func (p *people) get(as auth.Connection, entered func()) (*person, error) {
 	key := fmt.Sprintf("%q %q %s", as.User, as.Certificate, auth.HostOf(as.Remote))
 	p.mu.Lock()
@@ -93,7 +92,8 @@ func (p *people) get(as auth.Connection, entered func()) (*person, error) {
 		return who, nil
 	}
 	if len(p.by) >= maxPeople && !p.makeRoom() {
-		return nil, failure{503, fmt.Errorf("%d people use the console of this node: try again in some minutes, or use that of another node", maxPeople)}
+		return nil, failure{503, fmt.Errorf("this node's console is at its limit of %d users: try again in a few "+
+			"minutes, or use another node", maxPeople)}
 	}
 	cl, err := p.client(as)
 	if err != nil {
@@ -110,7 +110,7 @@ func (p *people) get(as auth.Connection, entered func()) (*person, error) {
 	return who, nil
 }
 
-// registered calls f with the schemas of the cluster's registry that the person has read so far.
+// registered calls f with the schemas of the cluster's registry that the user has read so far.
 func (p *person) registered(f func(*client.Registry) error) error {
 	p.schemas.Lock()
 	defer p.schemas.Unlock()
@@ -134,15 +134,15 @@ func (p *people) forget(who *person) {
 	}
 }
 
-// drop closes the clients of a person without requests. p.mu must be held.
+// drop closes the clients of an idle user. p.mu must be held.
 func (p *people) drop(who *person) {
 	delete(p.by, who.key)
 	who.idle.Stop()
 	p.wg.Go(who.client.Close)
 }
 
-// makeRoom drops the person whose last request is the oldest, so that visitors from many addresses
-// keep out no others. It returns false if all wait for answers. p.mu must be held.
+// evictOldest drops the least recently active user, so that visitors from many addresses can't lock others
+// out. It returns false if all users have requests in flight. p.mu must be held.
 func (p *people) makeRoom() bool {
 	var longest *person
 	for _, who := range p.by {
@@ -156,10 +156,11 @@ func (p *people) makeRoom() bool {
 	return longest != nil
 }
 
-// client returns a client for a person. The caller must close it.
+// client returns a client for a user. The caller must close it.
 func (p *people) client(as auth.Connection, opts ...kgo.Opt) (*kgo.Client, error) {
 	dial := func(_ context.Context, _, addr string) (net.Conn, error) { return p.dial(as, addr) }
-	return kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(p.node.ConsoleBrokers()), kgo.Dialer(dial), kgo.ClientID(adminapi.ConsoleClient), kgo.DisableFetchSessions(),
+	return kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(p.node.ConsoleBrokers()), kgo.Dialer(dial),
+		kgo.ClientID(adminapi.ConsoleClient), kgo.DisableFetchSessions(),
 		kgo.RetryTimeout(requestTime / 2), kgo.MetadataMinAge(100 * time.Millisecond), kgo.DisableClientMetrics()}, opts...)...)
 }
 

@@ -65,7 +65,7 @@ func perSecond(q client.Quota, k client.QuotaKind) string {
 	return k.Format(v) + "/s"
 }
 
-// limitOf writes a quota as people type it. It is empty if there is none.
+// limitOf writes a quota as users type it. It is empty if there is none.
 func limitOf(q client.Quota, k client.QuotaKind) string {
 	if v, ok := q.Limits[k.Key]; ok {
 		return k.Format(v)
@@ -79,12 +79,12 @@ func asJSON(v any) string {
 }
 
 // entity returns the entity whose quotas a request is about: the parameter who, or the fields of
-// the form in which people type names.
+// the form in which users type names.
 func (r *request) entity() (client.Entity, error) {
 	who := client.Entity{}
 	if text := r.FormValue("who"); text != "" {
 		if err := json.Unmarshal([]byte(text), &who); err != nil {
-			return nil, badRequest("the address of this page is damaged")
+			return nil, badRequest("this page's URL is malformed")
 		}
 	}
 	for _, kind := range []string{"user", "client-id", "ip"} {
@@ -153,7 +153,8 @@ func planQuota(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	p := plan{What: "The quotas of " + visible(entityName(now.Who)) + " on each node change.", Head: []string{"Quota", "Now", "Then"}, Button: "Change it", Back: "/quotas",
+	p := plan{What: "The quotas of " + visible(entityName(now.Who)) + " on each node change.",
+		Head: []string{"Quota", "Now", "Then"}, Button: "Change it", Back: "/quotas",
 		Command: "chronik quota set " + quote(now.Who.String())}
 	change := map[string]*float64{}
 	for _, k := range kinds {
@@ -174,7 +175,7 @@ func planQuota(r *request) (view, error) {
 	}
 	p.Fields = [][2]string{{"who", asJSON(now.Who)}, {"seen", seen(now)}, {"change", asJSON(change)}}
 	if len(change) == 0 {
-		p.Blocked, p.Command = "The quotas are so already.", ""
+		p.Blocked, p.Command = "The quotas already have these values.", ""
 	}
 	return confirmView("Change quotas", "Access", p), nil
 }

@@ -37,11 +37,12 @@ func TestQuotasChangeAsShownOrNotAtAll(t *testing.T) {
 	for _, q := range all {
 		got[q.Who.String()] = q.Limits
 	}
-	if len(got) != 3 || len(got["user:ann"]) != 1 || got["user:ann"]["request_percentage"] != 50 || got["client:*"]["consumer_byte_rate"] != 500_000 || got["ip:10.0.0.7"]["connection_creation_rate"] != 5 {
+	if len(got) != 3 || len(got["user:ann"]) != 1 || got["user:ann"]["request_percentage"] != 50 ||
+		got["client:*"]["consumer_byte_rate"] != 500_000 || got["ip:10.0.0.7"]["connection_creation_rate"] != 5 {
 		t.Errorf("%v", got)
 	}
 	for _, bad := range []string{"/quota", "/quota?user=ann&ip=10.0.0.7", "/quota/change?user=ann&produce=fast", "/quota?who=x"} {
-		if status, body := s.ask("GET", bad, nil); status != http.StatusBadRequest || !strings.Contains(body, "That did not work") {
+		if status, body := s.ask("GET", bad, nil); status != http.StatusBadRequest || !strings.Contains(body, "The request failed") {
 			t.Errorf("%s: %d\n%s", bad, status, body)
 		}
 	}

@@ -84,7 +84,7 @@ func newRow(r client.Clipped, schema string) row {
 	return out
 }
 
-// KeyText returns the key for people.
+// KeyText returns the key for display.
 func (r row) KeyText() string {
 	if _, kind := preview(r.Key, len(r.Key) >= clipped); kind == "hex" {
 		return hex.EncodeToString(r.Key)
@@ -103,7 +103,7 @@ func (r row) Opened() template.HTML {
 	return coloured(text, kind)
 }
 
-// ShownHeaders returns the headers for people.
+// ShownHeaders returns the headers for display.
 func (r row) ShownHeaders() []header { return headersOf(r.Record) }
 
 // Short reports whether the record's own page shows more than the row.
@@ -206,8 +206,10 @@ func records(r *request) (view, error) {
 		return s.forPrograms(r, found)
 	}
 	t := s.topic
-	p := recordsPage{Topic: t, Tab: "records", Find: strings.TrimSpace(r.FormValue("find")), From: strings.TrimSpace(r.FormValue("from")), Partition: r.FormValue("partition"),
-		Help: search.Help, Schema: r.FormValue("schema"), Given: s.decoder.Given, Searched: found.Searched, Back: found.Back, Spent: found.Spent, Unread: found.Unread.String()}
+	p := recordsPage{Topic: t, Tab: "records", Find: strings.TrimSpace(r.FormValue("find")),
+		From: strings.TrimSpace(r.FormValue("from")), Partition: r.FormValue("partition"),
+		Help: search.Help, Schema: r.FormValue("schema"), Given: s.decoder.Given, Searched: found.Searched, Back: found.Back,
+		Spent: found.Spent, Unread: found.Unread.String()}
 	for i := range t.Partitions {
 		p.Partitions = append(p.Partitions, int32(i))
 	}
@@ -269,7 +271,8 @@ func (s selection) forPrograms(r *request, found *client.Found) (view, error) {
 			size += headerJSON + len(h.Key) + len(h.Value)
 		}
 		if size += len(whole.Key) + len(whole.Value); size > maxAnswer {
-			return view{}, failure{http.StatusRequestEntityTooLarge, fmt.Errorf("these records have more than %s together: ask for them one by one, at /record", client.Size(maxAnswer))}
+			return view{}, failure{http.StatusRequestEntityTooLarge,
+				fmt.Errorf("these records have more than %s together: ask for them one by one, at /record", client.Size(maxAnswer))}
 		}
 		out = append(out, client.NewRecord(whole))
 	}
@@ -296,7 +299,7 @@ func before(at map[int32]int64) string {
 	return "<" + strings.Join(parts, ",")
 }
 
-// before reads the parameter from: the output of the function before, or a position as people write
+// before reads the parameter from: the output of the function before, or a position as users write
 // it. An empty one stands for the end.
 func (r *request) before(topic, from string) (map[int32]int64, error) {
 	out := map[int32]int64{}
@@ -305,7 +308,7 @@ func (r *request) before(topic, from string) (map[int32]int64, error) {
 			var p int32
 			var o int64
 			if _, err := fmt.Sscanf(part, "%d:%d", &p, &o); err != nil {
-				return nil, badRequest("the address of this page is damaged")
+				return nil, badRequest("this page's URL is malformed")
 			}
 			out[p] = o
 		}
@@ -368,7 +371,8 @@ func record(r *request) (view, error) {
 	if wantsJSON(r.Request) {
 		return view{Data: client.NewRecord(rec)}, nil
 	}
-	p := recordPage{Topic: rec.Topic, Record: client.NewRecord(rec), Size: size, Time: rec.Timestamp, Asked: offset, Cut: len(rec.Value) > maxShown, Schema: r.FormValue("schema")}
+	p := recordPage{Topic: rec.Topic, Record: client.NewRecord(rec), Size: size, Time: rec.Timestamp, Asked: offset,
+		Cut: len(rec.Value) > maxShown, Schema: r.FormValue("schema")}
 	p.Withheld = r.withheld(rec)[rec]
 	p.Value, p.Kind = whole(rec.Value[:min(len(rec.Value), maxShown)], p.Cut)
 	if rec.Key != nil {
@@ -383,7 +387,8 @@ func record(r *request) (view, error) {
 	}
 	// The offset before this one may have no record, because of compaction or a transaction's
 	// marker.
-	q := client.Newest{Topic: rec.Topic, Partitions: []int32{partition}, Before: map[int32]int64{partition: rec.Offset}, Most: 1, Within: time.Second, Bytes: neighbourBytes, Clip: 1}
+	q := client.Newest{Topic: rec.Topic, Partitions: []int32{partition}, Before: map[int32]int64{partition: rec.Offset},
+		Most: 1, Within: time.Second, Bytes: neighbourBytes, Clip: 1}
 	if older, err := r.Newest(r.ctx, q); err == nil && len(older.Records) > 0 {
 		p.Older = at(older.Records[0].Offset)
 	}
@@ -496,7 +501,7 @@ func writeRecord(r *request) (string, error) {
 	return string(path("/topic", "name", t.Name)), nil
 }
 
-// still reports whether the person behind a request is still logged in, or has a certificate that
+// still reports whether the user behind a request is still logged in, or has a certificate that
 // is accepted.
 func (c *Console) still(r *request) bool {
 	if r.user != "" {

@@ -54,7 +54,8 @@ func TestRecordsComeOldestFirstAndAreExportedWhole(t *testing.T) {
 	var numbers []string
 	for i := range 180 {
 		numbers = append(numbers, strconv.Itoa(i))
-		records = append(records, &kgo.Record{Topic: "t", Partition: int32(i % 3), Value: fmt.Appendf(nil, `{"n":%d}`, i), Timestamp: begin.Add(time.Duration(i) * time.Second)})
+		records = append(records, &kgo.Record{Topic: "t", Partition: int32(i % 3), Value: fmt.Appendf(nil, `{"n":%d}`, i),
+			Timestamp: begin.Add(time.Duration(i) * time.Second)})
 	}
 	s.write(records...)
 	for query, first := range map[string]int{"": 0, "from=10": 30, "find=n>%3D7": 7, fmt.Sprint("from=@", begin.UnixMilli()+100_000): 100} {
@@ -72,7 +73,7 @@ func TestRecordsComeOldestFirstAndAreExportedWhole(t *testing.T) {
 		}
 	}
 	s.shows("/topic?name=t&find=n<1", "Read as the expression n < 1.", `<span class="j-name">"n"</span>: <span class="j-literal">0<`)
-	for find, says := range map[string]string{"m > 1": "has m.", "n => 1": "It is no expression"} {
+	for find, says := range map[string]string{"m > 1": "has m.", "n => 1": "It is not an expression"} {
 		if body := s.shows("/topic?name=t&find="+url.QueryEscape(find), says); strings.Contains(body, "None of") {
 			t.Errorf("%s is said to have no match", find)
 		}
@@ -104,7 +105,8 @@ func TestExportsHaveNoFormulasAndNeedThePermissionToRead(t *testing.T) {
 func TestColouredJSONStaysText(t *testing.T) {
 	const value = `{"<b>": "\"</span> href=\"/x", "n": [-1e5, null], "cut": "<i`
 	got := string(relative([]byte(coloured(value, "JSON")), "../"))
-	if bare := regexp.MustCompile(`<span class="j-\w+">|</span>`).ReplaceAllString(got, ""); strings.ContainsAny(bare, `<"`) || html.UnescapeString(bare) != value {
+	if bare := regexp.MustCompile(`<span class="j-\w+">|</span>`).ReplaceAllString(got, ""); strings.ContainsAny(bare, `<"`) ||
+		html.UnescapeString(bare) != value {
 		t.Error(got)
 	}
 }

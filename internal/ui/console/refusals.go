@@ -46,8 +46,8 @@ var (
 	}
 )
 
-// refusal returns the problem for an error that is for the lack of a permission: it names the
-// permission, and the command that gives it.
+// refusal turns an authorization error into a problem that names the missing permission and the command
+// that grants it.
 func (r *request) refusal(err error) problem {
 	n, ok := pageNeeds[r.URL.Path]
 	if !ok || r.Method == http.MethodPost {
@@ -80,7 +80,7 @@ func (r *request) refusal(err error) problem {
 	as := r.as()
 	return problem{
 		Error:   "This needs the permission " + strings.ReplaceAll(operations, ",", " and ") + " on " + what + ".",
-		Help:    "An administrator can give it, unless an ACL denies it:",
+		Help:    "An administrator can grant it, unless an ACL denies it:",
 		Command: "chronik acl allow " + quote(cmp.Or(as.User, as.Certificate, auth.Anonymous.Name())) + " " + operations + " " + flag,
 	}
 }

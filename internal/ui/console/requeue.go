@@ -16,10 +16,10 @@ func planRequeue(r *request) (view, error) {
 		return view{}, failure{400, err}
 	}
 	p := plan{
-		What:   fmt.Sprintf("The jobs of the dead letters of group %s in %s are queued again.", visible(name), counts.Letters),
-		Notes:  []string{"Every group that reads their topics gets them. Letters that were queued before are left out."},
+		What:   fmt.Sprintf("The dead-lettered jobs of group %s in %s are requeued.", visible(name), counts.Letters),
+		Notes:  []string{"Every group that consumes their topics receives them. Records that were already requeued are skipped."},
 		Head:   []string{"Topic", "Jobs#"},
-		Fields: [][2]string{{"name", name}}, Button: "Queue them again",
+		Fields: [][2]string{{"name", name}}, Button: "Requeue the jobs",
 		Command: "chronik group requeue " + quote(name) + " --execute", Back: string(path("/group", "name", name)),
 	}
 	for _, topic := range slices.Sorted(maps.Keys(counts.Jobs)) {
@@ -29,9 +29,9 @@ func planRequeue(r *request) (view, error) {
 		p.Notes = append(p.Notes, times(int(counts.Gone), "letter is", "letters are")+" left out, because the job or its topic is gone.")
 	}
 	if len(p.Rows) == 0 {
-		p.Blocked = "There is no job to queue again."
+		p.Blocked = "There are no jobs to requeue."
 	}
-	return confirmView("Queue dead letters again", "Groups", p), nil
+	return confirmView("Requeue dead letters", "Groups", p), nil
 }
 
 // requeue queues as many jobs as the time of a request allows. Runs take turns, so a double click
@@ -51,7 +51,7 @@ func requeue(r *request) (string, error) {
 	name := r.PostFormValue("name")
 	counts, err := r.Requeue(r.ctx, name, producer)
 	if err != nil && len(counts.Jobs) > 0 {
-		return "", fmt.Errorf("only some jobs were queued; go back, and queue the others: %v", err)
+		return "", fmt.Errorf("only some jobs were requeued; go back and requeue the rest: %v", err)
 	}
 	return string(path("/group", "name", name)), err
 }

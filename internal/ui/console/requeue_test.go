@@ -28,7 +28,7 @@ func TestASecondClickQueuesNoDeadLetterAgain(t *testing.T) {
 	form := s.fields(s.page("/group/requeue?name=w"), "/group/requeue")
 	s.ask("POST", "/group/requeue", form)
 	s.ask("POST", "/group/requeue", form)
-	if body := s.page("/group?name=w"); !strings.Contains(body, `"behind">1<`) || !strings.Contains(body, "Queue dead letters again") {
+	if body := s.page("/group?name=w"); !strings.Contains(body, `"behind">1<`) || !strings.Contains(body, "Requeue dead letters") {
 		t.Errorf("the group lacks the job or the button:\n%s", body)
 	}
 }

@@ -7,7 +7,8 @@ import (
 )
 
 // menu has the pages that every page links to.
-var menu = []entry{{Name: "Overview", Path: "/"}, {Name: "Topics", Path: "/topics"}, {Name: "Groups", Path: "/groups"}, {Name: "Schemas", Path: "/schemas"}, {Name: "Nodes", Path: "/nodes"},
+var menu = []entry{{Name: "Overview", Path: "/"}, {Name: "Topics", Path: "/topics"}, {Name: "Groups", Path: "/groups"},
+	{Name: "Schemas", Path: "/schemas"}, {Name: "Nodes", Path: "/nodes"},
 	{Name: "Moves", Path: "/moves"}, {Name: "Access", Path: "/access"}, {Name: "Transactions", Path: "/transactions"}, {Name: "Settings", Path: "/settings"}}
 
 func (c *Console) routes() {
@@ -29,7 +30,8 @@ func (c *Console) routes() {
 	}{
 		{"/{$}", "overview", overview}, {"/topics", "topics", topics}, {"/groups", "groups", groups}, {"/nodes", "nodes", nodes}, {"/moves", "moves", moves},
 		{"/access", "access", access}, {"/quotas", "quotas", quotas}, {"/transactions", "transactions", transactions}, {"/settings", "settings", settings},
-		{"/topic", "records", records}, {"/record", "record", record}, {"/topic/partitions", "partitions", partitions}, {"/topic/groups", "topicgroups", topicGroups},
+		{"/topic", "records", records}, {"/record", "record", record}, {"/topic/partitions", "partitions", partitions},
+		{"/topic/groups", "topicgroups", topicGroups},
 		{"/topic/settings", "topicsettings", topicSettings}, {"/group", "group", group}, {"/setting", "edit", edit}, {"/quota", "quota", quota},
 		{"/topic/traffic", "traffic", traffic}, {"/find", "find", find}, {"/schemas", "subjects", subjects}, {"/schema", "subject", subject},
 	} {
@@ -39,7 +41,8 @@ func (c *Console) routes() {
 	c.showFor("POST /schema/new", "version", checkVersion) // A schema is too long for an address.
 	c.do("/schema/register", registerVersion)
 	for path, f := range map[string]change{
-		"/topics": createTopic, "/topic/write": writeRecord, "/topic/schema": decode, "/moves": pauseMoves, "/moves/throttle": throttle, "/access/user": createUser,
+		"/topics": createTopic, "/topic/write": writeRecord, "/topic/schema": decode, "/moves": pauseMoves,
+		"/moves/throttle": throttle, "/access/user": createUser,
 	} {
 		c.do(path, f)
 	}
@@ -49,7 +52,8 @@ func (c *Console) routes() {
 		do   change
 	}{
 		{"/topic/grow", planGrow, grow}, {"/topic/trim", planTrim, trim}, {"/topic/delete", planDeleteTopic, deleteTopic}, {"/setting/change", planSet, set},
-		{"/moves/cancel", planCancel, cancelMoves}, {"/transaction/abort", planAbort, abort}, {"/access/mode", planMode, setMode}, {"/user/delete", planDeleteUser, deleteUser},
+		{"/moves/cancel", planCancel, cancelMoves}, {"/transaction/abort", planAbort, abort},
+		{"/access/mode", planMode, setMode}, {"/user/delete", planDeleteUser, deleteUser},
 		{"/quota/change", planQuota, setQuota}, {"/group/offsets", planOffsets, moveOffsets}, {"/group/delete", planDeleteGroup, deleteGroup},
 		{"/node/drain", planDrain, drain}, {"/node/remove", planRemove, removeNode}, {"/topic/replicas", planReplicas, addReplicas},
 		{"/access/add", planAddACL, addACL}, {"/access/remove", planRemoveACL, removeACL}, {"/group/requeue", planRequeue, requeue},

@@ -115,7 +115,8 @@ func TestSchemasEndWithThePermissionToReadThem(t *testing.T) {
 	s.topic(client.SchemasTopic, 1)
 	value, err := json.Marshal(map[string]any{"subject": "t-value", "version": 1, "id": 17, "schema": personSchema})
 	s.must(err)
-	s.write(&kgo.Record{Topic: client.SchemasTopic, Key: []byte(`{"keytype":"SCHEMA","subject":"t-value","version":1}`), Value: value}, &kgo.Record{Topic: "t", Value: append([]byte{0, 0, 0, 0, 17}, annAvro...)})
+	s.write(&kgo.Record{Topic: client.SchemasTopic, Key: []byte(`{"keytype":"SCHEMA","subject":"t-value","version":1}`),
+		Value: value}, &kgo.Record{Topic: "t", Value: append([]byte{0, 0, 0, 0, 17}, annAvro...)})
 	s.permit(auth.Allow, auth.Read, auth.Topic, "*", "*")
 	s.logIn("ann")
 	decoded := func() bool { return strings.Contains(html.UnescapeString(s.page("/topic?name=t")), `"name":"ann"`) }
@@ -260,7 +261,8 @@ func TestRefusalsNameThePermissionThatHelps(t *testing.T) {
 		t.Fatalf("%s %s is refused with the permissions that the refusals name", method, path)
 		return ""
 	}
-	for _, path := range []string{"/topic/partitions?name=t", "/topic?name=t", "/topic/settings?name=t", "/group?name=g", "/nodes", "/settings", "/quotas", "/access"} {
+	for _, path := range []string{"/topic/partitions?name=t", "/topic?name=t", "/topic/settings?name=t", "/group?name=g",
+		"/nodes", "/settings", "/quotas", "/access"} {
 		through("GET", path, nil)
 	}
 	through("POST", "/topic/write?name=t", url.Values{"value": {"x"}})
@@ -370,11 +372,11 @@ func TestHiddenTopicsPreventAYes(t *testing.T) {
 		t.Errorf("the nodes:\n%s", body)
 	}
 	body = s.page("/")
-	if strings.Contains(body, "All is well") || !strings.Contains(body, "may not describe") || strings.Contains(body, "covert") {
+	if strings.Contains(body, "The cluster is healthy") || !strings.Contains(body, "may not describe") || strings.Contains(body, "covert") {
 		t.Errorf("the overview:\n%s", body)
 	}
 	s.permit(auth.Allow, auth.Describe, auth.Topic, "*", "*")
-	if !strings.Contains(s.page("/nodes"), ">Yes") || !strings.Contains(s.page("/"), "All is well") {
+	if !strings.Contains(s.page("/nodes"), ">Yes") || !strings.Contains(s.page("/"), "The cluster is healthy") {
 		t.Error("ann gets no answer with the permission to describe all topics")
 	}
 }

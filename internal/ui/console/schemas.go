@@ -13,8 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
-// withSchemas calls f with the present content of the topic of schemas, which the person must be
-// allowed to read.
+// withSchemas calls f with the current contents of the schemas topic, which the user must be allowed to
+// read.
 func (r *request) withSchemas(f func(*client.Registry) error) error {
 	return r.who.registered(func(g *client.Registry) error {
 		if err := r.UpdateRegistry(r.ctx, g); err != nil {
@@ -159,7 +159,7 @@ func diff(before, after []string) (out []diffLine) {
 }
 
 // encode encodes the key and the value of a record, which are JSON, if its topic has subjects for
-// them. Those of a person who may not read the schemas stay as they are.
+// them. Those of a user who may not read the schemas stay as they are.
 func (r *request) encode(rec *kgo.Record) error {
 	err := r.withSchemas(func(g *client.Registry) error {
 		for _, part := range []client.Part{client.KeyPart, client.ValuePart} {

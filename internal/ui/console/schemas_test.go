@@ -96,8 +96,8 @@ func TestAVersionIsCheckedBeforeItIsRegistered(t *testing.T) {
 
 func TestTheConsoleOpensNoRegistryThatIsClosed(t *testing.T) {
 	for want, edit := range map[string]func(*config.Node){
-		"--schema-registry-addr": func(*config.Node) {},
-		"asks for a login":       func(c *config.Node) { c.Registry = config.API{Addr: "127.0.0.1:0", Access: config.ForUsers} },
+		"--schema-registry-addr":  func(*config.Node) {},
+		"requires authentication": func(c *config.Node) { c.Registry = config.API{Addr: "127.0.0.1:0", Access: config.ForUsers} },
 		"lacks the permission": func(c *config.Node) {
 			c.Registry.Addr = "127.0.0.1:0"
 			c.Kafka = map[string]string{config.SuperUsers: "User:root", config.AuthorizerMode: config.AuthorizerEnforce}

@@ -10,21 +10,19 @@ import (
 )
 
 const (
-	// maxFollowers is how many pages follow topics at a time, and maxFollowing how many of them one
-	// person has.
+	// maxFollowers limits the pages that follow topics at a time, and maxFollowing limits them per user.
 	maxFollowers = 16
 	maxFollowing = 4
 )
 
-// seats are the places of pages that follow topics. The zero value has none taken.
+// followLimiter limits the number of pages that follow topics. The zero value is ready to use.
 type seats struct {
 	mu    sync.Mutex
 	all   int
-	taken map[string]int // by person
+	taken map[string]int // by user
 }
 
-// take gives a person a place, until leave is called. Visitors without a login are told apart by
-// their addresses.
+// take reserves a slot for a user until leave is called. Anonymous visitors are identified by address.
 func (s *seats) take(as auth.Connection) (leave func(), err error) {
 	who := cmp.Or(as.User, as.Certificate, auth.HostOf(as.Remote).String())
 	s.mu.Lock()

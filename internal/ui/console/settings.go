@@ -44,7 +44,8 @@ func described(c client.Config, table *config.Table) setting {
 
 // sources says where a config is set, in words.
 func sourceName(s string) string {
-	for prefix, name := range map[string]string{"DYNAMIC_TOPIC": "this topic", "DYNAMIC_BROKER": "this node", "DYNAMIC_DEFAULT": "all nodes", "STATIC": "the server's start", "DEFAULT": "default",
+	for prefix, name := range map[string]string{"DYNAMIC_TOPIC": "this topic", "DYNAMIC_BROKER": "this node",
+		"DYNAMIC_DEFAULT": "all nodes", "STATIC": "the server's start", "DEFAULT": "default",
 		"DYNAMIC_GROUP": "this group"} {
 		if strings.HasPrefix(s, prefix) {
 			return name
@@ -261,7 +262,8 @@ func planSet(r *request) (view, error) {
 		return *v
 	}
 	p := plan{What: fmt.Sprintf("%s changes on %s.", name, ownerName(of)), Head: []string{"Setting", "Now", "Then"}, Back: back, Button: "Change it",
-		Fields: [][2]string{{"of", of}, {"config", name}, {"seen", seen(now)}, {"then", word(rows[0].To)}}, Command: "chronik config alter " + quote(of) + command}
+		Fields:  [][2]string{{"of", of}, {"config", name}, {"seen", seen(now)}, {"then", word(rows[0].To)}},
+		Command: "chronik config alter " + quote(of) + command}
 	if topic, ok := strings.CutPrefix(of, "topic:"); ok {
 		p.Command = "chronik topic alter " + topic + command
 	}

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// The parameter sort names the column by which a table is sorted, behind a minus for the highest
-// first. The server sorts, so it holds across the pages of a list, and without JavaScript.
+// The sort parameter names the column that a table is sorted by, with a leading minus for descending
+// order. The server sorts, so the order holds across pages and without JavaScript.
 
 // columns compare the rows of a table, by the names that the parameter has for them.
 type columns[T any] map[string]func(a, b T) int
@@ -50,8 +50,8 @@ type heading struct {
 	Order     string // for aria-sort; empty if the table is not sorted by it
 }
 
-// Sort returns the heading of a column. One whose label ends in # has numbers, and sorts the
-// highest first at first.
+// Sort returns a column's heading. A label that ends in # marks a numeric column, which sorts in
+// descending order on the first click.
 func (f frame) Sort(name, label string) heading {
 	h, q := heading{Label: label}, maps.Clone(f.query)
 	down := strings.HasSuffix(label, "#")

@@ -101,10 +101,13 @@ func planGrow(r *request) (view, error) {
 	if err != nil || to <= t.Partitions {
 		return view{}, badRequest("%s has %d partitions: give a higher number", t.Name, t.Partitions)
 	}
-	return confirmView("Add partitions", "Topics", plan{What: fmt.Sprintf("Topic %s grows from %d to %d partitions. That can't be undone.", t.Name, t.Partitions, to),
-		Notes:  append(r.OrderWarnings(r.ctx, t.Name), "Keys then map to other partitions, so the order of a key's records is not kept across the change."),
-		Fields: [][2]string{{"name", t.Name}, {"partitions", fmt.Sprint(to)}, {"seen", seen(t)}}, Button: "Add " + times(to-t.Partitions, "partition", "partitions"),
-		Command: fmt.Sprintf("chronik topic grow %s --partitions %d --execute", t.Name, to), Back: string(path("/topic/partitions", "name", t.Name))}), nil
+	return confirmView("Add partitions", "Topics",
+		plan{What: fmt.Sprintf("Topic %s grows from %d to %d partitions. That can't be undone.", t.Name, t.Partitions, to),
+			Notes: append(r.OrderWarnings(r.ctx, t.Name),
+				"Keys then map to other partitions, so the order of a key's records is not kept across the change."),
+			Fields:  [][2]string{{"name", t.Name}, {"partitions", fmt.Sprint(to)}, {"seen", seen(t)}},
+			Button:  "Add " + times(to-t.Partitions, "partition", "partitions"),
+			Command: fmt.Sprintf("chronik topic grow %s --partitions %d --execute", t.Name, to), Back: string(path("/topic/partitions", "name", t.Name))}), nil
 }
 
 func grow(r *request) (string, error) {
@@ -138,9 +141,11 @@ func planDeleteTopic(r *request) (view, error) {
 		return view{}, err
 	}
 	all := r.Totals(r.ctx, []string{t.Name})[t.Name]
-	return confirmView("Delete a topic", "Topics", plan{What: fmt.Sprintf("Topic %s is deleted with all its records: %s, %s. That can't be undone.", t.Name, times(int(all.Records), "record", "records"), size(all.Bytes)),
-		Fields: [][2]string{{"name", t.Name}, {"seen", seen(t)}}, Type: t.Name, Button: "Delete the topic",
-		Command: "chronik topic delete " + t.Name + " --execute", Back: string(path("/topic/partitions", "name", t.Name))}), nil
+	return confirmView("Delete a topic", "Topics",
+		plan{What: fmt.Sprintf("Topic %s is deleted with all its records: %s, %s. That can't be undone.", t.Name,
+			times(int(all.Records), "record", "records"), size(all.Bytes)),
+			Fields: [][2]string{{"name", t.Name}, {"seen", seen(t)}}, Type: t.Name, Button: "Delete the topic",
+			Command: "chronik topic delete " + t.Name + " --execute", Back: string(path("/topic/partitions", "name", t.Name))}), nil
 }
 
 func deleteTopic(r *request) (string, error) {
@@ -164,7 +169,8 @@ func planTrim(r *request) (view, error) {
 	if err != nil {
 		return view{}, failure{400, err}
 	}
-	p := plan{Button: "Delete these records", Type: t.Name, Head: []string{"Partition#", "First record now#", "Then#", "Deleted#"}, Back: string(path("/topic/partitions", "name", t.Name)),
+	p := plan{Button: "Delete these records", Type: t.Name, Head: []string{"Partition#", "First record now#", "Then#",
+		"Deleted#"}, Back: string(path("/topic/partitions", "name", t.Name)),
 		Command: fmt.Sprintf("chronik topic trim %s --before %s --execute", t.Name, quote(to))}
 	var n int64
 	var at []string

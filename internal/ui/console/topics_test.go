@@ -33,7 +33,8 @@ func TestTablesAreSortedAcrossTheirPages(t *testing.T) {
 
 func TestATopicIsCreatedWithItsSettings(t *testing.T) {
 	s := serve(t)
-	for form, want := range map[string]int{"name=t&replicas=1&retention=2h&compact=1": 200, "name=u&retention=7": 400, "name=u&retention=soon": 400, "name=u&replicas=3": 400, "name=u&replicas=x": 400} {
+	for form, want := range map[string]int{"name=t&replicas=1&retention=2h&compact=1": 200, "name=u&retention=7": 400,
+		"name=u&retention=soon": 400, "name=u&replicas=3": 400, "name=u&replicas=x": 400} {
 		values, _ := url.ParseQuery(form)
 		if status, body := s.ask("POST", "/topics", values); status != want {
 			t.Errorf("%s: %d\n%s", form, status, body)

@@ -91,8 +91,10 @@ func planAbort(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	p := plan{What: fmt.Sprintf("The open transaction of %s is aborted. Its producer can't write any more until it starts again.", visible(id)), Button: "Abort it",
-		Fields: [][2]string{{"id", id}, {"seen", seen(d)}}, Command: "chronik txn abort " + quote(id), Back: "/transactions", Head: []string{"Topic", "Partition#"}}
+	p := plan{What: fmt.Sprintf("The open transaction of %s is aborted. Its producer can't write any more until "+
+		"it starts again.", visible(id)), Button: "Abort it",
+		Fields: [][2]string{{"id", id}, {"seen", seen(d)}}, Command: "chronik txn abort " + quote(id), Back: "/transactions",
+		Head: []string{"Topic", "Partition#"}}
 	for _, x := range d.Partitions[:min(len(d.Partitions), perPage)] {
 		p.Rows = append(p.Rows, []string{x.Topic, count(x.Partition)})
 	}

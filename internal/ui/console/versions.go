@@ -109,7 +109,7 @@ func newVersion(r *request) (view, error) {
 }
 
 // checkVersion shows whether the form's schema can be registered. Otherwise it shows the form again,
-// so that the person's text is not lost.
+// so that the user's text is not lost.
 func checkVersion(r *request) (view, error) {
 	if err := parseForm(r.Request); err != nil {
 		return view{}, err

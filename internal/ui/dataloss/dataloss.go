@@ -40,7 +40,7 @@ func Topic(before, after config.Values) Losses {
 		}
 	}
 	if _, ok := losses[config.RemoteEnable]; ok {
-		losses[config.RemoteEnable] = Loss{"records", "the topic would lose the records that only the bucket has"}
+		losses[config.RemoteEnable] = Loss{"records", "the topic would lose the records that exist only in object storage"}
 	}
 	return losses
 }

@@ -20,7 +20,7 @@ const (
 	separators = "\t;|,"
 )
 
-var errQuote = errors.New(`a quote begins a cell, and none ends it: write "" for a quote within quotes`)
+var errQuote = errors.New(`a quoted cell has no closing quote: write "" for a quote within quotes`)
 
 // cellReader splits a text into rows and cells, as RFC 4180 says. A quote within a cell without
 // quotes is text. Package csv accepts that only together with quotes that never end, which turn

@@ -28,7 +28,8 @@ var Encodings = []string{Auto, encodingUTF8, "utf-16le", "utf-16be", "windows-12
 	"cp437", "cp850", "macintosh", "koi8-r", "shift_jis", "gbk", "big5", "euc-kr"}
 
 // aliases are names that Windows and Python use, and the registries lack.
-var aliases = map[string]string{"cp932": "shift_jis", "cp949": "euc-kr", "cp950": "big5", "latin-1": "latin1", "macroman": "macintosh", "mac-roman": "macintosh"}
+var aliases = map[string]string{"cp932": "shift_jis", "cp949": "euc-kr", "cp950": "big5", "latin-1": "latin1",
+	"macroman": "macintosh", "mac-roman": "macintosh"}
 
 // codePage returns the encoding with a name, nil if there is none.
 func codePage(name string) encoding.Encoding {
@@ -54,7 +55,8 @@ func (w *Reader) decoded(r io.Reader) io.Reader {
 	}
 	return newDecoder(r, name, func(found string) {
 		if found == encodingWindows {
-			w.Note("the text is not UTF-8, and is taken for Windows-1252: if --preview shows wrong letters, name its --encoding, such as windows-1250")
+			w.Note("the text is not UTF-8, and is read as Windows-1252: if --preview shows wrong characters, name its " +
+				"--encoding, such as windows-1250")
 		}
 	})
 }

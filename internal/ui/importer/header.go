@@ -36,7 +36,7 @@ func rowsBelow(sample []byte, like *cellReader, line int) (rows []numberedRow) {
 	return rows
 }
 
-// headerDoubt says why a row may not have the names of the columns, or returns "". A row that has
+// headerWarning says why a row may not have the names of the columns, or returns "". A row that has
 // figures may still be a header, such as one of years.
 func headerDoubt(header []string, below []numberedRow) string {
 	hasFigures := slices.ContainsFunc(header, isFigure)
@@ -64,7 +64,7 @@ func headsFigures(rows []numberedRow) bool {
 	return !slices.ContainsFunc(rows, func(r numberedRow) bool { return !slices.ContainsFunc(r.cells, isFigure) })
 }
 
-// header takes a row for the names of the columns, and tells the user if that is in doubt.
+// header uses a row as the column names, and warns the user if it may not be a header.
 func (w *Reader) header(t *table, row numberedRow, below []numberedRow) error {
 	if doubt := headerDoubt(row.cells, below); doubt != "" {
 		if w.Careful {
@@ -91,15 +91,16 @@ func (w *Reader) inspectRow(t *table, row []string, line int) {
 	switch {
 	case w.Trim:
 	case slices.ContainsFunc(row, spaceBeforeQuote):
-		note(true, "has a space before a quote, so the quote is text and holds no cell together: with --trim it does")
+		note(true, "has a space before a quote, so the quote is read as literal text: use --trim to read a quoted cell")
 	case t.key >= 0 && t.key < len(row) && padded(row[t.key]):
 		note(true, "has spaces around its key, which are kept: --trim removes them")
 	default:
 		note(slices.ContainsFunc(row, padded), "has spaces around a cell, which are kept: --trim removes them")
 	}
 	note(slices.Equal(row, t.columns), "repeats the names of the columns, and becomes a record: give each table a --file of its own")
-	note(t.key >= 0 && t.key < len(row) && reformatted.MatchString(row[t.key]), "has a key like 12.0 or 1.2E+15, which is kept: if a spreadsheet has changed it, save the column as text")
-	note(summary.MatchString(row[0]), "looks like a total, and becomes a record: remove it if it is none")
+	note(t.key >= 0 && t.key < len(row) && reformatted.MatchString(row[t.key]),
+		"has a key like 12.0 or 1.2E+15, which is kept: if a spreadsheet has changed it, save the column as text")
+	note(summary.MatchString(row[0]), "looks like a total, and becomes a record: remove it if it is not data")
 	note(len(row) < len(t.columns), "has fewer cells than there are columns: the others count as empty")
 }
 

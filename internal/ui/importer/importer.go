@@ -1,8 +1,9 @@
-// Package importer reads records from files as people and their programs save them: lines, tables and
-// JSON. Its messages name the flags of chronik produce.
+// Package importer reads records from text, CSV and JSON files. Its messages refer to the flags of chronik
+// produce.
 //
-// Scripts rely on the bytes that an input gives. So where an input is probably meant otherwise than
-// it is read, a note names the cause and the flag, and only that flag changes the records.
+// Scripts rely on an input always producing the same bytes. So if an input is probably being misread, the
+// importer only prints a note with the cause and the flag that fixes it. The records change only with that
+// flag.
 package importer
 
 import (

@@ -22,7 +22,8 @@ func TestDoubtfulInputsNameTheirFlag(t *testing.T) {
 		{"Orders,2026-12-30\nid,name\n1,Ann\n", `{"Orders":"id","2026-12-30":"name"}`, "--header-line 2", nil, func(o *Options) { o.HeaderLine = 2 }},
 		{"Report,Orders\n\nid,name\n1,Ann\n", `{"Report":"id","Orders":"name"}`, "--header-line 3", nil, func(o *Options) { o.HeaderLine = 3 }},
 		{"id, name\n1, \"Ann\"\n", `{"id":"1","name":" \"Ann\""}`, "--trim", nil, func(o *Options) { o.Trim = true }},
-		{"id, name\n1 , Ann\n", `{"id":"1 ","name":" Ann"}`, "key, which are kept: --trim", func(o *Options) { o.KeyColumn = "name" }, func(o *Options) { o.Trim = true }},
+		{"id, name\n1 , Ann\n", `{"id":"1 ","name":" Ann"}`, "key, which are kept: --trim",
+			func(o *Options) { o.KeyColumn = "name" }, func(o *Options) { o.Trim = true }},
 		{"[\r\n {\r\n \"id\": \"1\", \"name\": \"Ann\"}\r\n]\r\n", "[\r", "--input objects", lines, objects},
 		{"\n" + clean, "", "--skip-blank", lines, func(o *Options) { o.Format, o.SkipBlank = Lines, true }},
 	} {
@@ -54,7 +55,8 @@ func TestEncodings(t *testing.T) {
 			t.Errorf("%s: %q, %v", c[0], got, err)
 		}
 	}
-	if _, _, err := preview(t, "n\na\n\x81\n", func(o *Options) { o.Encoding = "cp1250" }); err == nil || !strings.Contains(err.Error(), "line 3 is not cp1250") {
+	if _, _, err := preview(t, "n\na\n\x81\n", func(o *Options) { o.Encoding = "cp1250" }); err == nil ||
+		!strings.Contains(err.Error(), "line 3 is not cp1250") {
 		t.Error(err)
 	}
 	for _, name := range Encodings[1:] {
@@ -72,7 +74,8 @@ func TestTimes(t *testing.T) {
 		{"", "Mon, 28 Dec 2026 10:00:00 GMT", ten}, {"", "1798452000.5", "2026-12-28T10:00:00.5Z"},
 		{"%m/%d/%y %I:%M %p", "12/28/26 12:00 pm", ten}, {"%Y%m%d_%H%M%z", "20261228_1100+0100", ten}, {"%FT%T.%fZ", "2026-12-28T10:00:00.000Z", ten},
 		{"excel", "46384,5", ten}, {"unix-us", "1798452000000000", ten},
-		{"", "1/2/2026 3:00 PM", "'%d/%m/%Y %I:%M %p' or '%m/%d/%Y %I:%M %p'"}, {"", "", "not a time"}, {"", "today", "not a time"}, {"", "31.2.2026", "not a time"},
+		{"", "1/2/2026 3:00 PM", "'%d/%m/%Y %I:%M %p' or '%m/%d/%Y %I:%M %p'"}, {"", "", "not a time"},
+		{"", "today", "not a time"}, {"", "31.2.2026", "not a time"},
 		{"", "1.79845E+12", "not a time"}, {"unix", "1798452000000", "not a time"}, {"dd.MM.yyyy", "", "lacks the year"}, {"%Y %q", "", "unknown part"},
 	} {
 		var at time.Time
@@ -91,11 +94,13 @@ func TestObjectsGiveKeyAndTime(t *testing.T) {
 	keyed := func(o *Options) { o.Format, o.KeyColumn, o.TimeColumn = Lines, "c.id", "at" }
 	for _, input := range []string{one + "\r\n\r\n" + one, "\ufeff [" + one + ",\n" + one + "]\n", "[" + one + "]\n[]\n[" + one + "]"} {
 		got, _, err := preview(t, input, keyed)
-		if err != nil || len(got) != 2 || valueOf(t, got[1]) != one || !strings.Contains(got[1], `"timestamp":"2026-01-31T12:00:00Z","key":"9007199254740993"`) {
+		if err != nil || len(got) != 2 || valueOf(t, got[1]) != one ||
+			!strings.Contains(got[1], `"timestamp":"2026-01-31T12:00:00Z","key":"9007199254740993"`) {
 			t.Errorf("%q: %q, %v", input, got, err)
 		}
 	}
-	for input, says := range map[string]string{"[" + one: "does not end", "[" + one + ",]": "object 2", one + "]": "object 2", `{"id":1}`: "the fields are id", "id,at\n": "--input csv"} {
+	for input, says := range map[string]string{"[" + one: "does not end", "[" + one + ",]": "object 2", one + "]": "object 2",
+		`{"id":1}`: "the fields are id", "id,at\n": "--input csv"} {
 		if _, _, err := preview(t, input, keyed); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%q: %v", input, err)
 		}

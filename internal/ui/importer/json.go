@@ -52,7 +52,7 @@ func (w *Reader) values(r io.Reader, convert func(json.RawMessage) (*kgo.Record,
 			rec, err = convert(raw)
 		}
 		if _, bad := errors.AsType[*json.SyntaxError](err); bad && n == 1 {
-			err = fmt.Errorf("it is no JSON (%w): for a table, give --input csv", err)
+			err = fmt.Errorf("it is not JSON (%w): for a table, give --input csv", err)
 		}
 		if err != nil {
 			return fmt.Errorf(explain, n, err)
@@ -94,7 +94,7 @@ func (w *Reader) object(raw json.RawMessage) (*kgo.Record, error) {
 func field(object json.RawMessage, name string) ([]byte, error) {
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(object, &fields) != nil {
-		return nil, fmt.Errorf("%.40s is no JSON object with a field %q (for a table, give --input csv)", object, name)
+		return nil, fmt.Errorf("%.40s is not a JSON object with a field %q (for a table, give --input csv)", object, name)
 	}
 	if raw, ok := fields[name]; ok {
 		return content(raw), nil

@@ -76,7 +76,8 @@ func (w *Reader) inspect(line []byte) error {
 		return nil
 	}
 	if halfNULs(line) {
-		return errors.New("the input looks like UTF-16 without a byte-order mark: give --encoding utf-16le or utf-16be, or write its bytes as they are with --raw")
+		return errors.New("the input looks like UTF-16 without a byte-order mark: give --encoding utf-16le or " +
+			"utf-16be, or write its bytes as they are with --raw")
 	}
 	if bytes.HasSuffix(line, []byte("\r")) && !w.CRLF {
 		w.Note("the lines end in a carriage return, which belongs to the records: with --crlf it does not")
@@ -92,7 +93,8 @@ func (w *Reader) inspect(line []byte) error {
 		w.Note("each line is written as a value. To copy the output of kcat -J, with keys, headers and times, give --input json")
 	}
 	var copied struct{ Topic, Partition, Offset, Timestamp, Value json.RawMessage }
-	if json.Unmarshal(line, &copied) == nil && copied.Topic != nil && copied.Partition != nil && copied.Offset != nil && copied.Timestamp != nil && copied.Value != nil {
+	if json.Unmarshal(line, &copied) == nil && copied.Topic != nil && copied.Partition != nil && copied.Offset != nil &&
+		copied.Timestamp != nil && copied.Value != nil {
 		w.Note("each line is written as a value. To copy the output of chronik consume -o json, with keys, headers and times, give --input json")
 	}
 	return nil

@@ -63,7 +63,7 @@ func (w *Reader) rows(r io.Reader) error {
 			if t.columns == nil { // --columns replaces the names
 				err = t.name(row, &w.Options)
 			}
-		case t.columns != nil && w.sent < w.Skip: // a row that is left out need not be sound
+		case t.columns != nil && w.sent < w.Skip: // a skipped row need not be well-formed
 			if err := w.send(nil); err != nil {
 				return err
 			}
@@ -76,7 +76,8 @@ func (w *Reader) rows(r io.Reader) error {
 				}
 			}
 		case t.cells > 1 && likeTitle(row) && doubtful:
-			err = fmt.Errorf("it may be a title, or name the only column: give --cell-separator, %q behind a title, or else a character that the table lacks", separator)
+			err = fmt.Errorf("it may be a title, or name the only column: give --cell-separator, %q behind a title, "+
+				"or else a character that the table lacks", separator)
 		case t.cells > 1 && likeTitle(row):
 			titled = true
 			w.Note(fmt.Sprintf("line %d is taken for a title, and left out: %s", line, strings.TrimSpace(strings.Join(row, " "))))
@@ -101,8 +102,8 @@ func filled(row []string) (n int) {
 	return n
 }
 
-// likeTitle reports whether a row may be a title above a table. Blank cells and a name at the end
-// are none: the first columns, which label the rows, often have no names.
+// likeTitle reports whether a row may be a title above a table. Blank cells followed by a name are not a
+// title, because the first columns, which label the rows, are often unnamed.
 func likeTitle(row []string) bool {
 	return filled(row) == 1 && (len(row) == 1 || filled(row[len(row)-1:]) == 0)
 }

@@ -69,7 +69,8 @@ func TestTablesAsPeopleSaveThem(t *testing.T) {
 func TestColumnsBecomeKeyAndTime(t *testing.T) {
 	const input = "id,at,text\n1,2026-01-31T12:00:00Z,\"two\nlines\"\n2,1769860800000,\n,1769860800,x\n"
 	got, _, err := preview(t, input, func(p *Options) { p.KeyColumn, p.TimeColumn, p.Null = "id", "at", true })
-	if err != nil || len(got) != 3 || !strings.Contains(got[0], `"key":"1"`) || !strings.Contains(got[0], `two\\nlines`) || !strings.Contains(got[2], `"key":null`) {
+	if err != nil || len(got) != 3 || !strings.Contains(got[0], `"key":"1"`) || !strings.Contains(got[0], `two\\nlines`) ||
+		!strings.Contains(got[2], `"key":null`) {
 		t.Errorf("%q, %v", got, err)
 	}
 	for _, line := range got {
@@ -173,8 +174,8 @@ func TestTablesThatAreRefused(t *testing.T) {
 		{"at\n1769860800000000\n", "at", "is not a time", 0},
 		{"a;b\n1;ä\n2;\xe4\n", "", "line 3 is not utf-8", 1},
 		{"a,b\n1,\x93a\x94\x81\n", "", "line 2 is not windows-1252", 0},
-		{"a,b\n1,2\n3,\"x\n4,y\n", "", "line 3: a quote begins a cell", 1},
-		{"a,b\n1,\"x\n2,\"y\"\n3,z\n", "", "line 2: a quote begins a cell", 0},
+		{"a,b\n1,2\n3,\"x\n4,y\n", "", "line 3: a quoted cell has no closing quote", 1},
+		{"a,b\n1,\"x\n2,\"y\"\n3,z\n", "", "line 2: a quoted cell has no closing quote", 0},
 		{"price\n12,50\n13,20\n", "", "line 2: it has numbers instead of the names", 0},
 		{"PK\x03\x04\x14\x00", "", "workbook", 0},
 		{"a\x00,\x00b\x00\n\x001\x00,\x002\x00", "", "not a table in UTF-8", 0},

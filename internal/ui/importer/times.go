@@ -13,7 +13,8 @@ import (
 )
 
 // TimeFormatHelp describes the values of Options.TimeFormat.
-const TimeFormatHelp = "a pattern such as '%d/%m/%Y %H:%M', of %Y %y %m %b %B %d %a %A %H %I %p %M %S %f %z %F %T; or unix, unix-ms, unix-us, unix-ns or excel for numbers"
+const TimeFormatHelp = "a pattern such as '%d/%m/%Y %H:%M', of %Y %y %m %b %B %d %a %A %H %I %p %M %S %f %z %F %T; or " +
+	"unix, unix-ms, unix-us, unix-ns or excel for numbers"
 
 // directives has Go's layouts for those of strftime.
 var directives = map[string]string{"%Y": "2006", "%y": "06", "%m": "1", "%b": "Jan", "%B": "January", "%d": "2", "%a": "Mon", "%A": "Monday",
@@ -48,7 +49,8 @@ func timeReader(format string, zone *time.Location) (func(string) (time.Time, er
 			return nil, fmt.Errorf("--time-format %q mixes up %%m, the month, and %%M, the minute after an hour", format)
 		}
 		layout = strings.ReplaceAll(layout, "_", " ") // _2 is a directive of Go's too
-		layouts := []string{layout, strings.Replace(layout, "Z07:00", "Z0700", 1), strings.Replace(layout, "Z07:00", "Z07", 1), strings.Replace(layout, "PM", "pm", 1)}
+		layouts := []string{layout, strings.Replace(layout, "Z07:00", "Z0700", 1), strings.Replace(layout, "Z07:00", "Z07", 1),
+			strings.Replace(layout, "PM", "pm", 1)}
 		read = func(text string) (time.Time, bool) {
 			return byLayouts(strings.ReplaceAll(text, "_", " "), layouts, zone)
 		}
@@ -137,7 +139,8 @@ func anyTime(text string, zone *time.Location) (time.Time, error) {
 		if strings.HasSuffix(strings.ToUpper(text), "M") {
 			rest = strings.Replace(rest, "%H", "%I", 1) + " %p"
 		}
-		return time.Time{}, fmt.Errorf("dates like %q may begin with the day or the month: give --time-format '%%d%s%%m%s' or '%%m%[2]s%%d%[3]s'", text, m[1], rest)
+		return time.Time{}, fmt.Errorf("dates like %q may begin with the day or the month: give --time-format "+
+			"'%%d%s%%m%s' or '%%m%[2]s%%d%[3]s'", text, m[1], rest)
 	}
 	return time.Time{}, fmt.Errorf("%q is not a time like 2026-01-31 12:00: give --time-format, %s", text, TimeFormatHelp)
 }

@@ -1,8 +1,9 @@
-// Package kafkaenv turns the variables of Apache's, Confluent's and Bitnami's Kafka images into a
-// node's settings (--kafka-env).
+// Package kafkaenv translates the environment variables of the Apache, Confluent and Bitnami Kafka images
+// into a node's settings (--kafka-env).
 //
-// The variables first become broker configs. Listeners, the quorum, security and the data directory
-// then take out the configs that they translate. A security config that is left stops the start.
+// The variables are first converted to broker configs. The steps for listeners, the quorum, security and
+// the data directory then consume the configs that they translate. Startup fails if a security config is
+// left over.
 package kafkaenv
 
 import (
@@ -18,7 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// Container is the place in which a node runs.
+// Container is the environment in which a node runs.
 type Container struct {
 	Environ  []string
 	Hostname string
@@ -33,7 +34,8 @@ type Container struct {
 // Close removes the certificates that Configure has written. Call it when the node has stopped.
 func (c *Container) Close() error { return os.RemoveAll(c.temp) }
 
-// configDirs are the places at which Compose files mount a server.properties. The first one found counts.
+// configDirs are the directories in which Compose files mount a server.properties. The first one found
+// counts.
 var configDirs = []string{
 	"/mnt/shared/config", "/bitnami/kafka/config", "/opt/bitnami/kafka/config", "/opt/bitnami/kafka/config/kraft",
 	"/etc/kafka/docker", "/opt/kafka/config", "/etc/kafka",
@@ -171,7 +173,8 @@ func (t *translation) readVariables() {
 	}
 }
 
-// judgeRest refuses the security configs that nothing has translated, and drops unknown ones, as Kafka does.
+// checkRemaining rejects the security configs that nothing has translated, and drops unknown ones, as
+// Kafka does.
 func (t *translation) judgeRest(all listeners) {
 	var unknown []string
 	if t.env["CLUSTER_ID"] != "" {

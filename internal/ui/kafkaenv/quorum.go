@@ -124,8 +124,8 @@ func (t *translation) mayRunAlone(all listeners, controller bool) {
 		sign = t.sharesZooKeeper()
 	}
 	if sign != "" {
-		t.reject("%s, and this node would found a cluster of its own: give all nodes the same %s=1@host1:9099,2@host2:9099,… "+
-			"with their ids and a free port. A single node names only itself", sign, t.variable(votersConfig))
+		t.reject("%s, and this node would bootstrap a cluster of its own: give all nodes the same "+
+			"%s=1@host1:9099,2@host2:9099,… with their ids and a free port. A single node names only itself", sign, t.variable(votersConfig))
 	}
 }
 

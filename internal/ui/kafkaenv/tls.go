@@ -123,7 +123,7 @@ func (t *translation) convertStores(values map[string]string, checksClients bool
 	case own == nil:
 		return "", errors.New("name its certificate and key in " + t.variable("ssl.keystore.location"))
 	case checksClients && trusted == nil:
-		return "", errors.New("name the authorities of its clients in " + t.variable("ssl.truststore.location"))
+		return "", errors.New("name the CAs for client certificates in " + t.variable("ssl.truststore.location"))
 	}
 	return t.writePrivate(files)
 }

@@ -38,13 +38,13 @@ func (t *translation) admitUsers(all listeners) {
 			users = admitted
 			mechanisms = offered
 		} else if offered != mechanisms || !maps.Equal(admitted, users) {
-			t.reject("the listeners %s and %s differ in their users or SASL mechanisms, but here every user can log in on each: "+
-				"give both the same", first, l.name)
+			t.reject("the listeners %s and %s differ in their users or SASL mechanisms, but here every user can "+
+				"authenticate on each: give both the same", first, l.name)
 		}
 	}
 	if first == "" {
 		if t.secret("KAFKA_CLIENT_USERS") != "" {
-			t.warnings = append(t.warnings, "KAFKA_CLIENT_USERS has no effect, because no listener in "+t.variable("listeners")+" asks for a login")
+			t.warnings = append(t.warnings, "KAFKA_CLIENT_USERS has no effect, because no listener in "+t.variable("listeners")+" requires authentication")
 		}
 		return
 	}
@@ -55,8 +55,8 @@ func (t *translation) admitUsers(all listeners) {
 	t.InitialUsers = t.checkedUsers(t.scramUsers())
 	otherWayIn := all.any(func(p config.Protocol) bool { return !p.SASL() })
 	if len(t.node.Users)+len(t.InitialUsers) == 0 && t.node.BootstrapUserFile == "" && t.get(config.OAuthKeys) == "" && (!otherWayIn || t.bitnami) {
-		t.reject("the listener %s asks for logins, but there is no user: set KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS, "+
-			"or CHRONIK_BOOTSTRAP_USER_FILE", first)
+		t.reject("the listener %s requires authentication, but there is no user: set KAFKA_CLIENT_USERS and "+
+			"KAFKA_CLIENT_PASSWORDS, or CHRONIK_BOOTSTRAP_USER_FILE", first)
 	}
 }
 

@@ -57,7 +57,7 @@ func clusterID(in *invocation) func(context.Context) error {
 }
 
 func quorum(in *invocation) func(context.Context) error {
-	status := in.flags.Bool("status", false, "with describe: show the leader of the metadata")
+	status := in.flags.Bool("status", false, "with describe: show the leader of the metadata quorum")
 	return func(ctx context.Context) error {
 		if in.flags.Arg(0) != "describe" || !*status {
 			return errors.New("only describe --status is supported: use chronik cluster for the rest")

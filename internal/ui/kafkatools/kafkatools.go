@@ -1,6 +1,5 @@
-// Package kafkatools stands in for those of Kafka's command-line tools that containers use to check a
-// broker's health and to prepare topics. The image chronik:VERSION-kafka links their names to chronik.
-// An option that a tool lacks is an error.
+// Package kafkatools emulates the Kafka command-line tools that containers use for health checks and topic
+// setup. The image chronik:VERSION-kafka links their names to chronik. An unsupported option is an error.
 package kafkatools
 
 import (
@@ -23,7 +22,7 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
-// patience is Kafka's default.api.timeout.ms. Scripts rely on a tool's waiting so long for a broker.
+// apiTimeout is Kafka's default.api.timeout.ms. Scripts rely on the tools waiting this long for a broker.
 const patience = time.Minute
 
 // A tool defines its own flags, and returns its work.
@@ -56,7 +55,7 @@ func Main(name string, args []string, stdout, stderr io.Writer) int {
 	in := &invocation{flags: pflag.NewFlagSet(name, pflag.ContinueOnError), out: stdout}
 	in.flags.SetOutput(stderr)
 	in.flags.StringVarP(&in.servers, "bootstrap-server", "b", "", "the brokers, as host:port")
-	in.flags.StringVarP(&in.properties, "command-config", "c", "", "a client's properties, for TLS and logins")
+	in.flags.StringVarP(&in.properties, "command-config", "c", "", "a client properties file, for TLS and SASL")
 	work := tools[strings.TrimSuffix(name, ".sh")](in)
 	err := in.flags.Parse(withTwoDashes(in.flags, args))
 	if err == nil {
@@ -64,7 +63,7 @@ func Main(name string, args []string, stdout, stderr io.Writer) int {
 		defer cancel()
 		err = work(ctx)
 	} else {
-		err = fmt.Errorf("%w: this is Chronik's short form of the tool, and --help lists its options", err)
+		err = fmt.Errorf("%w: this is Chronik's minimal version of the tool, and --help lists its options", err)
 	}
 	if in.Cluster != nil {
 		in.Client.Close()
@@ -143,7 +142,7 @@ func (in *invocation) connect(ctx context.Context, brokers int) (kadm.Metadata, 
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
-			return cluster, fmt.Errorf("timed out waiting for %s: %w (a listener with TLS or logins needs --command-config)", in.servers, err)
+			return cluster, fmt.Errorf("timed out waiting for %s: %w (a listener with TLS or SASL needs --command-config)", in.servers, err)
 		}
 	}
 }

@@ -27,13 +27,15 @@ func TestTheLinesOfHealthChecksAndInitContainers(t *testing.T) {
 		{"kafka-topics --create --topic ab", 0, "Created"},
 		{"kafka-topics --alter --topic a --partitions 3", 0, ""},
 		{"kafka-configs --alter --entity-type topics --entity-name a --add-config cleanup.policy=[compact,delete],segment.ms=9", 0, "Completed"},
-		{"kafka-topics --describe --topic a", 0, "PartitionCount: 3\tReplicationFactor: 1\tConfigs: cleanup.policy=compact,delete,retention.ms=5000,segment.ms=9"},
+		{"kafka-topics --describe --topic a", 0,
+			"PartitionCount: 3\tReplicationFactor: 1\tConfigs: cleanup.policy=compact,delete,retention.ms=5000,segment.ms=9"},
 		{"kafka-topics --delete", 1, "--topic is missing"},
 		{"kafka-topics --delete --topic a", 0, ""},
 		{"kafka-topics --describe --topic a", 1, "does not exist"},
 		{"kafka-topics -list", 0, "ab\n"},
-		{"kafka-topics --create --topic c --replica-assignment 1", 1, "short form"},
-		{"kafka-configs --alter --entity-type users --entity-name u --add-config SCRAM-SHA-256=[password=p],SCRAM-SHA-512=[iterations=8192,password=q]", 0, "for user u"},
+		{"kafka-topics --create --topic c --replica-assignment 1", 1, "minimal version"},
+		{"kafka-configs --alter --entity-type users --entity-name u --add-config " +
+			"SCRAM-SHA-256=[password=p],SCRAM-SHA-512=[iterations=8192,password=q]", 0, "for user u"},
 		{"kafka-configs --alter --entity-type users --entity-name u --add-config producer_byte_rate=1", 1, "chronik quota"},
 	} {
 		var out bytes.Buffer

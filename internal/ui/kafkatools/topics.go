@@ -32,7 +32,7 @@ func topics(in *invocation) func(context.Context) error {
 	f.StringArrayVar(&t.configs, "config", nil, "a config of a new topic, as name=value")
 	f.BoolVar(&t.ifExists, "if-exists", false, "succeed if there is no such topic")
 	f.BoolVar(&t.ifNotExists, "if-not-exists", false, "succeed if the topic exists")
-	f.BoolVar(&t.excludeInternal, "exclude-internal", false, "leave out the server's own topics")
+	f.BoolVar(&t.excludeInternal, "exclude-internal", false, "exclude internal topics")
 	actions := []string{"create", "list", "describe", "alter", "delete"}
 	for _, action := range actions {
 		f.Bool(action, false, action+" topics")

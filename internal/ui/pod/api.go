@@ -1,5 +1,5 @@
-// Package pod has what the Helm chart's containers need besides a node: two calls of Kubernetes' API,
-// and the files that a node reads at its start. The image has no shell that could do this.
+// Package pod supports the Helm chart's containers. It makes two Kubernetes API calls and writes a node's
+// startup files, because the image has no shell that could do so.
 package pod
 
 import (

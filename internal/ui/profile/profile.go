@@ -1,5 +1,5 @@
-// Package profile keeps the addresses and logins of clusters under names, for the command line.
-// Each profile is a file that only its owner can read, because it may hold a password.
+// Package profile stores named cluster addresses and credentials for the command line. Each profile is a
+// file that only its owner can read, because it may hold a password.
 package profile
 
 import (
@@ -52,7 +52,7 @@ func dir() (string, error) {
 
 func pathOf(name string) (string, error) {
 	if !validName.MatchString(name) {
-		return "", fmt.Errorf("%q is no name of a profile: use up to 64 letters, digits, dots, hyphens and underscores", name)
+		return "", fmt.Errorf("%q is not a valid profile name: use up to 64 letters, digits, dots, hyphens and underscores", name)
 	}
 	d, err := dir()
 	return filepath.Join(d, name+suffix), err
@@ -102,7 +102,7 @@ func Save(name string, p Profile) error {
 	case p.Brokers == "":
 		return errors.New("a profile needs --brokers")
 	case (p.User == "") != (p.Password == "" && p.PasswordFile == ""):
-		return errors.New("--user and --password-file belong together")
+		return errors.New("--user and --password-file must be used together")
 	}
 	for _, named := range []*string{&p.CertsDir, &p.PasswordFile} {
 		if *named != "" {

@@ -134,7 +134,7 @@ func (p *parser) comparison() (term, error) {
 		case c.want[0] == '"' || c.want[0] == '\'':
 			return nil, errors.New("a quote does not end")
 		case anyOperator.MatchString(c.want):
-			return nil, fmt.Errorf(`%.40q is no single value: put "and" between comparisons, or quotes around the value`, c.want)
+			return nil, fmt.Errorf(`%.40q is not a single value: put "and" between comparisons, or quotes around the value`, c.want)
 		}
 		c.number, c.numeric = number(c.want)
 	}

@@ -1,8 +1,8 @@
-// Package search finds records by what a person types: a text, or comparisons of fields.
+// Package search filters records by a query, which is either free text or field comparisons.
 //
-// The grammar is its own, because values need no quotes: in sku = A1, the expression languages of
-// Go's libraries take A1 for a variable. A search has at most maxTerms terms, and each reads a
-// record in linear time, without building a tree of it.
+// It has its own grammar so that values need no quotes: in sku = A1, Go's expression libraries would treat
+// A1 as a variable. A query has at most maxTerms terms, and each scans a record in linear time, without
+// building a parse tree.
 package search
 
 import (
@@ -15,7 +15,8 @@ import (
 )
 
 // Help describes searches.
-const Help = `text in the key, the value or a header; or comparisons of key, header.NAME or a field, as in total > 250 and not (items[0].sku = A1 or name contains bob)`
+const Help = `text in the key, the value or a header; or comparisons of key, header.NAME or a field, as in total > ` +
+	`250 and not (items[0].sku = A1 or name contains bob)`
 
 // Search is a parsed search. It is safe for concurrent use.
 type Search struct {
@@ -41,7 +42,7 @@ func Parse(typed string) *Search {
 			s.equation = nil
 		}
 	case err != nil && anyOperator.MatchString(typed):
-		s.mistake = "It is no expression, because " + err.Error() + "."
+		s.mistake = "It is not an expression, because " + err.Error() + "."
 	default:
 		s.mistake = foreignSyntax(typed)
 	}

@@ -223,8 +223,8 @@ var (
 	yearLast = regexp.MustCompile(`^\d\d?[./-]\d\d?[./-]\d\d(?:\d\d)?\b`)
 )
 
-// asTyped writes a time on the wanted day in the wanted form: with its T or space, and no longer.
-// So a date stands for its whole day, and 12:00 for its minute.
+// asTyped reformats a timestamp on the queried day to match the query: the same T or space, and truncated
+// to the same length. So a date matches its whole day, and 12:00 its whole minute.
 func (c *comparison) asTyped(text []byte) []byte {
 	const n = len("2026-01-31")
 	if !c.dated || len(text) <= n || text[n] != 'T' && text[n] != ' ' || string(text[:n]) != c.want[:n] {
@@ -285,7 +285,7 @@ func number(s string) (float64, bool) {
 	return n, err == nil
 }
 
-// doubt says why the comparison may not do what was meant.
+// warning explains why the comparison may not do what the user intended.
 func (c *comparison) doubt() string {
 	_, readable := number(c.want)
 	misspelt := !readable && strings.ContainsAny(c.want, digits) && c.has(figure) && !c.has(word)
@@ -299,7 +299,7 @@ func (c *comparison) doubt() string {
 	case strings.ContainsAny(c.op, "<>") && amount.MatchString(c.want):
 		return fmt.Sprintf("%q is compared as text. Write numbers as in 1250.5.", c.want)
 	case c.has(unread) && c.has(compared):
-		return fmt.Sprintf("Some values of %s are left out, because they are no numbers like 1250.5.", c.field)
+		return fmt.Sprintf("Some values of %s are left out, because they are not numbers like 1250.5.", c.field)
 	case !c.has(tried) || c.has(matched):
 	case !c.has(present):
 		return fmt.Sprintf("No record that was searched has %s. Mind upper and lower case, and give the whole path, as in items[0].sku.", c.field)

@@ -50,7 +50,8 @@ func main() {
 	}
 	cases = append(cases, namedCase{"group", e.group}, namedCase{"commit", e.commit}, namedCase{"seek-time", e.seekTime}, namedCase{"gaps", e.gaps},
 		namedCase{"list-offsets", e.listOffsets}, namedCase{"admin", e.admin}, namedCase{"large", e.large}, namedCase{"order", e.order},
-		namedCase{"records", e.records}, namedCase{"transactions", noTransactions}, namedCase{"wrong-password", e.wrongPassword}, namedCase{"foreign-authority", e.foreignAuthority},
+		namedCase{"records", e.records}, namedCase{"transactions", noTransactions},
+		namedCase{"wrong-password", e.wrongPassword}, namedCase{"foreign-authority", e.foreignAuthority},
 		namedCase{"session", e.session})
 	wanted := strings.Fields(os.Getenv("CASES"))
 	for _, c := range cases {
@@ -109,7 +110,8 @@ func (e env) command(ctx context.Context, args ...string) *exec.Cmd {
 // write sends lines to partition 0, idempotently. -E: a broker that goes away is news to kcat, not
 // the end.
 func (e env) write(ctx context.Context, topic, codec string, in io.Reader, more ...string) error {
-	cmd := e.command(ctx, append([]string{"-P", "-E", "-t", topic, "-p", "0", "-z", codec, "-X", "enable.idempotence=true", "-X", "message.timeout.ms=100000"}, more...)...)
+	cmd := e.command(ctx, append([]string{"-P", "-E", "-t", topic, "-p", "0", "-z", codec, "-X",
+		"enable.idempotence=true", "-X", "message.timeout.ms=100000"}, more...)...)
 	cmd.Stdin = in
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("kcat -P: %w", err)

@@ -151,7 +151,7 @@ func (c *cluster) queue(ctx context.Context, clients []*client, brokers, topic s
 	})
 }
 
-// checkLetters waits for the dead letter of each job that dies.
+// checkDeadLetters waits for the dead letter of each job that dies.
 func (q *queue) checkLetters(ctx context.Context) error {
 	missing := map[[2]string]bool{}
 	for group, cl := range q.groups {

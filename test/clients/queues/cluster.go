@@ -42,7 +42,8 @@ func (c *cluster) start() error {
 		return err
 	}
 	var flags []string
-	for _, config := range []string{"authorizer.mode=enforce", "super.users=User:ANONYMOUS", "offsets.topic.num.partitions=1", "group.share.heartbeat.interval.ms=1000",
+	for _, config := range []string{"authorizer.mode=enforce", "super.users=User:ANONYMOUS",
+		"offsets.topic.num.partitions=1", "group.share.heartbeat.interval.ms=1000",
 		"group.share.max.record.lock.duration.ms=3600000"} {
 		flags = append(flags, "--kafka-config", config)
 	}
@@ -59,14 +60,16 @@ func (c *cluster) start() error {
 	var direct, behind []string
 	for i, n := range c.nodes.Nodes {
 		direct, behind = append(direct, fmt.Sprint("127.0.0.1:", ports[i])), append(behind, fmt.Sprint("127.0.0.1:", ports[3+i]))
-		n.Use("", "--kafka-addr", "sasl_plaintext://"+direct[i], "--kafka-addr", "sasl_plaintext://"+behind[i]+"?name=front&mode=one-address&advertised="+c.front.Addr())
+		n.Use("", "--kafka-addr", "sasl_plaintext://"+direct[i],
+			"--kafka-addr", "sasl_plaintext://"+behind[i]+"?name=front&mode=one-address&advertised="+c.front.Addr())
 	}
 	c.direct = strings.Join(direct, ",")
 	c.front.Serve(behind)
 	if err := c.nodes.Start(ctx); err != nil {
 		return err
 	}
-	if c.client, err = kgo.NewClient(kgo.SeedBrokers(c.nodes.Brokers()...), kgo.MetadataMinAge(50*time.Millisecond), kgo.RecordPartitioner(kgo.RoundRobinPartitioner())); err != nil {
+	if c.client, err = kgo.NewClient(kgo.SeedBrokers(c.nodes.Brokers()...), kgo.MetadataMinAge(50*time.Millisecond),
+		kgo.RecordPartitioner(kgo.RoundRobinPartitioner())); err != nil {
 		return err
 	}
 	c.admin = kadm.NewClient(c.client)

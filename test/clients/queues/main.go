@@ -48,7 +48,8 @@ func clients() ([]*client, error) {
 	}
 	return []*client{
 		{name: "kafka-tools-share", version: kafka, acceptsAll: true, command: func(brokers, group, topic string) []string {
-			return java("org.apache.kafka.tools.consumer.ConsoleShareConsumer", "--command-config", loginFile, "--bootstrap-server", brokers, "--group", group, "--topic", topic)
+			return java("org.apache.kafka.tools.consumer.ConsoleShareConsumer",
+				"--command-config", loginFile, "--bootstrap-server", brokers, "--group", group, "--topic", topic)
 		}},
 		{name: "kafka-clients-4.4-share", version: kafka, command: worker(java("Worker", loginFile)...)},
 		{name: "franz-go-share", version: franz.Version[1:], command: worker(os.Args[0])},

@@ -1,4 +1,4 @@
-// Command record plays the conformance script against a cluster and writes down its answers: go run
+// Command record plays the conformance script against a cluster and records its responses: go run
 // ./test/conformance/record -at host:port -to dir.
 //
 // With -outage it plays the script of an outage instead, in which it stops one of the brokers whose

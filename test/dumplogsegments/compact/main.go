@@ -136,7 +136,8 @@ func ptr(s string) *string { return &s }
 
 // produce writes some segments: 400 keys again and again, and a tombstone now and then.
 func produce(ctx context.Context, brokers []string, codec int) error {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchMaxBytes(4<<10), kgo.ProducerBatchCompression(codecs[codec]))
+	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.DefaultProduceTopic(topic),
+		kgo.ProducerBatchMaxBytes(4<<10), kgo.ProducerBatchCompression(codecs[codec]))
 	if err != nil {
 		return err
 	}

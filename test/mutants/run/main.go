@@ -1,13 +1,16 @@
-// Command run plants each mutant of test/mutants in a copy of the module and shows which test
+// Command run applies each mutant of test/mutants to a copy of the module and shows which test
 // catches it, and how fast. Its exit code is 0 only if every mutant is caught.
 //
-//		go run ./test/mutants/run [-only id,id] [-sample] [-list] [-workers n] [-sim seeds]
+//	go run ./test/mutants/run [-only id,id] [-sample] [-list] [-workers n] [-sim seeds]
 //
-//	 1. It runs the tests that must catch the mutants while none is switched on. They must pass.
-//	 2. It plants one mutant at a time and runs its tests. Only with -fallback do other tests count, because a catch by chance hides that the named
-//	    ones miss it. A build that fails and a test run that takes too long are errors, and do not count as a catch.
-//	 3. With -sim, it also runs the simulator with each mutant, and shows the first seed that breaks a promise. This does not count as a catch either; it shows
-//	    how much the simulator finds.
+// It has three steps:
+//
+//  1. It runs the tests that must catch the mutants while none is switched on. They must pass.
+//  2. It applies one mutant at a time and runs its tests. Only with -fallback do other tests count,
+//     because a catch by chance hides that the named ones miss it. A build that fails and a test run
+//     that takes too long are errors, and do not count as a catch.
+//  3. With -sim, it also runs the simulator with each mutant, and shows the first seed that violates a
+//     guarantee. This does not count as a catch either; it shows how much the simulator finds.
 package main
 
 import (
@@ -38,7 +41,10 @@ func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	ok, err := run(ctx, options{only: *only, sample: *sample, list: *list, workers: max(*workers, 1), timeout: *timeout, baseline: *baseline, fallback: *fallback, sim: *sim})
+	ok, err := run(ctx, options{
+		only: *only, sample: *sample, list: *list, workers: max(*workers, 1), timeout: *timeout, baseline: *baseline,
+		fallback: *fallback, sim: *sim,
+	})
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "mutants:", err)
 	}
@@ -58,14 +64,14 @@ type options struct {
 	sim      uint64
 }
 
-// verdict is the result for one mutant.
+// mutantResult is the result for one mutant.
 type verdict struct {
 	m    *mutants.Mutant
 	by   string // the test that caught it, or ""
 	how  string // "caught"; "elsewhere", by a test that it does not name; "SURVIVED"; "ERROR"
 	took time.Duration
 	test time.Duration // the failing test's own time
-	seed string        // with -sim: the first seed that breaks a promise, or why there is none
+	seed string        // with -sim: the first seed that violates a guarantee, or why there is none
 	text string
 }
 
@@ -132,7 +138,7 @@ func wanted(id, only string) bool {
 	return only == "" || slices.ContainsFunc(strings.Split(only, ","), func(s string) bool { return s != "" && strings.HasPrefix(id, s) })
 }
 
-// plant distributes the mutants among the copies, and returns the verdicts in the order of the
+// plant distributes the mutants among the copies, and returns the results in the order of the
 // mutants.
 func plant(ctx context.Context, copies []*tree, list []*mutants.Mutant) []verdict {
 	out := make([]verdict, len(list))
@@ -180,7 +186,7 @@ func indent(s string) string {
 	return "    " + strings.ReplaceAll(strings.TrimSpace(s), "\n", "\n    ")
 }
 
-// table prints the verdicts as a table in Markdown, and reports whether all mutants are caught.
+// table prints the results as a table in Markdown, and reports whether all mutants are caught.
 func table(vs []verdict, took time.Duration) bool {
 	head, line := "", ""
 	if slices.ContainsFunc(vs, func(v verdict) bool { return v.seed != "" }) {

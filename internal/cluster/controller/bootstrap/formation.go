@@ -26,12 +26,11 @@ import (
 //     announced exactly that set, or is already a member of the cluster that the set forms.
 //  4. It writes the decision to its disk, and announces it only then.
 //
-// A complete view alone is not enough. A node that is wiped in the middle comes back with another
-// directory. One peer may have seen the old directory and another one the new directory, and each
-// would found its own cluster. The announcements prevent this: for two nodes to decide for two
-// sets, each must have announced the other's set before it decided for its own. A view only moves
-// from a directory to its successor, so one of the two would have had to go back, which is
-// impossible.
+// A complete view alone is not enough. A node that is wiped in the middle comes back with another directory.
+// One peer may have seen the old directory and another one the new directory, and each would bootstrap its own
+// cluster. The announcements prevent this: for two nodes to decide for two sets, each must have announced the
+// other's set before it decided for its own. A view only moves from a directory to its successor, so one of the
+// two would have had to go back, which is impossible.
 //
 // A second cluster can follow only if the disks of all nodes in --peers are gone, because any disk
 // that is left answers that it is a member. The decision needs all nodes, not a majority: two wiped
@@ -55,7 +54,7 @@ type Info struct {
 	ClusterID string
 	// Incarnation is that of the node's Identity.
 	Incarnation uint64
-	// Joining says that the node has no place in its cluster yet. Its incarnation may be outdated.
+	// Joining says that the cluster has not admitted the node yet. Its incarnation may be outdated.
 	Joining bool
 	// Set has the founders of the cluster if the node is a member of one. Otherwise it is the
 	// node's view: the nodes in its --peers and itself, with a zero Dir if the directory is not
@@ -103,7 +102,8 @@ func New(o Options) (*Formation, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	f := &Formation{o: o, id: *o.Identity, views: map[int32]Info{}, gone: map[int32]map[uuid.UUID]bool{}, complaint: map[int32]string{}, failure: map[int32]string{}}
+	f := &Formation{o: o, id: *o.Identity, views: map[int32]Info{}, gone: map[int32]map[uuid.UUID]bool{},
+		complaint: map[int32]string{}, failure: map[int32]string{}}
 	seen := map[int32]bool{}
 	for _, p := range o.Peers {
 		if seen[p.Node] {
@@ -172,7 +172,7 @@ func (f *Formation) Observe(p Peer, in Info) error {
 	if in.Dir == uuid.Nil || f.gone[p.Node][in.Dir] {
 		// A view must not go back to an earlier directory, or the decision would not be unique. Two
 		// processes use the same node id.
-		f.complain(p.Node, fmt.Sprintf("node %d at %s answers now with one data directory, now with another: only one process may be node %d", p.Node, p.Addr, p.Node))
+		f.complain(p.Node, fmt.Sprintf("node %d at %s alternates between two data directories: only one process may be node %d", p.Node, p.Addr, p.Node))
 		return nil
 	}
 	in.Set = sorted(in.Set)
@@ -211,7 +211,8 @@ func (f *Formation) checkMember(in Info) error {
 			return fmt.Errorf("%w: node %d belongs to cluster %s, node %d to cluster %s: --peers must name nodes of one cluster",
 				ErrPeers, o.Node, o.ClusterID, in.Node, in.ClusterID)
 		case o.Incarnation != in.Incarnation && !o.Joining && !in.Joining:
-			return fmt.Errorf("%w: the cluster was recovered, and node %d belongs to its incarnation %x, node %d to %x: stop the node that the recovery has left out",
+			return fmt.Errorf("%w: the cluster was recovered, and node %d belongs to its incarnation %x, node %d to %x: "+
+				"stop the node that the recovery has left out",
 				ErrPeers, o.Node, o.Incarnation, in.Node, in.Incarnation)
 		}
 	}
@@ -233,9 +234,9 @@ func nodes(set []Founder) []int32 {
 	return out
 }
 
-// Decide joins or founds a cluster if the answers so far are enough, writes the decision to the
-// disk, and reports whether the node is a member now. If it can't write the decision, it returns an
-// error, and the node must stop.
+// Decide joins or bootstraps a cluster if the answers so far are enough, writes the decision to the disk, and
+// reports whether the node is a member now. If it can't write the decision, it returns an error, and the node
+// must stop.
 func (f *Formation) Decide() (member bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -304,7 +305,8 @@ func (f *Formation) Run(ctx context.Context) (*Identity, error) {
 		if waited == 0 || waited-logged >= 10*time.Second {
 			logged = waited
 			if missing := f.missing(); len(missing) > 0 || waited > 0 { // otherwise it takes a moment until all agree
-				f.o.Logger.Info("waiting for peers to form the cluster: on a first start all of them must be there", "missing", missing, "because", f.failures())
+				f.o.Logger.Info("waiting for peers to form the cluster: on a first start all of them must be there",
+					"missing", missing, "because", f.failures())
 			}
 		}
 		waited += interval
@@ -329,8 +331,8 @@ func (f *Formation) missing() []int32 {
 	return out
 }
 
-// Obstacles says why there is no cluster yet: which peers do not answer, and which of them have
-// other --peers. It returns "" if only time is missing.
+// Obstacles says why there is no cluster yet: which peers do not answer, and which of them have other --peers.
+// It returns "" if nothing blocks the bootstrap.
 func (f *Formation) Obstacles() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -358,9 +360,8 @@ func (f *Formation) failures() string {
 	return strings.Join(out, "; ")
 }
 
-// Follow takes the incarnation that the cluster's nodes agree on, and returns that of this node. It
-// is for a member that has no log of the metadata yet: the cluster may be recovered while the node
-// waits for its place.
+// Follow takes the incarnation that the cluster's nodes agree on, and returns that of this node. It is for a
+// member that has no log of the metadata yet: the cluster may be recovered while the node waits to be admitted.
 func (f *Formation) Follow(ctx context.Context) (incarnation uint64, err error) {
 	answers := f.ask(ctx)
 	f.mu.Lock()

@@ -1,5 +1,5 @@
-// Package bootstrap makes a node a member of a cluster: it keeps the identity of the node's data
-// directory, and lets the nodes that --peers names form a cluster exactly once (rules 5 and 6 of
+// Package bootstrap forms a cluster or joins one. It stores the identity of the node's data directory, and
+// ensures that the nodes in --peers, the founders, bootstrap a cluster exactly once (rules 5 and 6 of
 // docs/internals/raft.md).
 package bootstrap
 
@@ -36,7 +36,7 @@ var memberNames = []string{WALName, TopicsName, marksName}
 // FormatVersion is the format of an Identity.
 const FormatVersion = 1
 
-// recoveredFormat takes its place in the file of an identity with an incarnation. It keeps out the
+// recoveredFormat replaces FormatVersion in the file of an identity with an incarnation. It keeps out the
 // releases that would ignore the incarnation.
 const recoveredFormat = 2
 
@@ -49,7 +49,7 @@ var (
 	// ErrNewerFormat: a newer release of Chronik wrote the data directory.
 	ErrNewerFormat = errors.New("data directory of a newer format")
 	// ErrDamaged: the identity can't be read, or names no cluster although there is data.
-	ErrDamaged = errors.New("damaged data directory")
+	ErrDamaged = errors.New("corrupt data directory")
 )
 
 // Founder is a node that formed the cluster, with its data directory at that time.
@@ -70,7 +70,7 @@ type Identity struct {
 	// Incarnation is the random number that the cluster has got by its last recovery, 0 if it has
 	// had none. A node that joins takes it from its peers.
 	Incarnation uint64 `json:"incarnation,omitempty"`
-	// Recovery is set on the node that founds this incarnation, or has founded it.
+	// Recovery is set on the node that bootstraps this incarnation, or has bootstrapped it.
 	Recovery *Recovery `json:"recovery,omitempty"`
 	// ExpectedIn is the id of a cluster that has asked for this node while the directory was empty.
 	ExpectedIn string `json:"expected_in,omitempty"`
@@ -125,8 +125,8 @@ type OpenOptions struct {
 	FS   vfs.FS
 	Dir  string
 	Node int32
-	// Earlier is another id that the directory may have, if earlier releases took the same
-	// configuration for that. 0: none.
+	// Earlier is an alternative node id that the directory may have, because older releases derived it from the
+	// same configuration. It is 0 if there is none.
 	Earlier int32
 	// Ignore lists files that may be in a new data directory, such as a lock file.
 	Ignore []string
@@ -162,8 +162,10 @@ func Open(o OpenOptions) (*Identity, error) {
 		names, err := Occupants(o)
 		names = slices.DeleteFunc(names, func(n string) bool { return !slices.Contains(memberNames, n) })
 		if err != nil || len(names) > 0 {
-			return nil, cmp.Or(err, fmt.Errorf("%w: according to its %[3]s, %[2]s belongs to no cluster, but it is not empty (%[4]s): restore its %[3]s, or use an empty --data-dir",
-				ErrDamaged, o.Dir, FileName, listed(names)))
+			return nil, cmp.Or(err,
+				fmt.Errorf("%w: according to its %[3]s, %[2]s belongs to no cluster, but it is not empty (%[4]s): restore "+
+					"its %[3]s, or use an empty --data-dir",
+					ErrDamaged, o.Dir, FileName, listed(names)))
 		}
 	}
 	return id, nil
@@ -263,7 +265,8 @@ func decodeIdentity(b []byte) (*Identity, error) {
 		Format int `json:"format"`
 	}
 	if err := json.Unmarshal(f.Identity, &format); err == nil && format.Format > recoveredFormat {
-		return nil, fmt.Errorf("%w: format %d, but this release reads formats up to %d: run the release that wrote it, or a later one", ErrNewerFormat, format.Format, recoveredFormat)
+		return nil, fmt.Errorf("%w: format %d, but this release reads formats up to %d: run the release that wrote "+
+			"it, or a later one", ErrNewerFormat, format.Format, recoveredFormat)
 	}
 	var id Identity
 	err := json.Unmarshal(f.Identity, &id)

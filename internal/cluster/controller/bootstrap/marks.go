@@ -28,8 +28,8 @@ import (
 // node has written. Each node remembers the latest mark of every other node, and tells that node
 // the mark when they connect. A directory that lacks this mark is an old copy.
 //
-// The marks are a safeguard against a mistake, no part of the protocol: a directory without them,
-// or whose marks are damaged, begins with new ones.
+// The marks are a safeguard against a mistake, no part of the protocol: a directory without them, or whose
+// marks are corrupt, begins with new ones.
 
 // marksName is the file in the data directory with the node's marks, and with the latest mark of
 // each other node.

@@ -75,7 +75,8 @@ func TestAnOldCopyIsNoticed(t *testing.T) {
 func TestMarksOfOthersProveNothing(t *testing.T) {
 	d := newMarkedDir(t)
 	m := d.start()
-	for _, known := range []string{"", "x", newMarkedDir(t).start().Latest(), fmt.Sprintf("%s/other/7/abc", d.id), fmt.Sprintf("%s/%s/x/abc", d.id, m.state.Line),
+	for _, known := range []string{"", "x", newMarkedDir(t).start().Latest(), fmt.Sprintf("%s/other/7/abc", d.id),
+		fmt.Sprintf("%s/%s/x/abc", d.id, m.state.Line),
 		fmt.Sprintf("%s/%s/-5/abc", d.id, m.state.Line)} {
 		if err := m.Check(2, known); err != nil {
 			t.Errorf("%q: %v", known, err)

@@ -4,7 +4,7 @@ import (
 	"slices"
 )
 
-// Recovery is an operator's order that a node founds its Identity.Incarnation (package recovery).
+// Recovery is an operator's request that this node bootstrap its Identity.Incarnation (package recovery).
 type Recovery struct {
 	// From is the incarnation that has lost its majority.
 	From uint64 `json:"from"`

@@ -53,10 +53,10 @@ func (g *Group) CheckCommit(id string, epoch int32, version int16, at []Partitio
 		return nil
 	}
 	if m.Classic != nil {
-		return fmt.Errorf("%w: it is %d, the member has %d", ErrIllegalGeneration, c.Epoch, epoch)
+		return fmt.Errorf("%w: expected %d, got %d", ErrIllegalGeneration, c.Epoch, epoch)
 	}
 	if epoch > c.Epoch || slices.ContainsFunc(at, func(p Partition) bool { since := c.since(p); return since < 0 || epoch < since }) {
-		return fmt.Errorf("%w: it is %d, the member has %d", ErrStaleMemberEpoch, c.Epoch, epoch)
+		return fmt.Errorf("%w: expected %d, got %d", ErrStaleMemberEpoch, c.Epoch, epoch)
 	}
 	return nil
 }
@@ -76,9 +76,9 @@ func (g *Group) CheckFetch(id *string, epoch int32) error {
 	}
 	if c := g.Current(m.ID); epoch != c.Epoch {
 		if m.Classic != nil {
-			return fmt.Errorf("%w: it is %d, the member has %d", ErrIllegalGeneration, c.Epoch, epoch)
+			return fmt.Errorf("%w: expected %d, got %d", ErrIllegalGeneration, c.Epoch, epoch)
 		}
-		return fmt.Errorf("%w: it is %d, the member has %d", ErrStaleMemberEpoch, c.Epoch, epoch)
+		return fmt.Errorf("%w: expected %d, got %d", ErrStaleMemberEpoch, c.Epoch, epoch)
 	}
 	return nil
 }

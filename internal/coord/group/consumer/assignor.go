@@ -25,8 +25,8 @@ type subscriber struct {
 	instance string
 	topics   []int      // indexes into problem.topics, in order
 	had      Assignment // its previous target; one from a classic leader may have any index
-	// has are those of them that it has already. It keeps these rather than the others, which it
-	// would only have got.
+	// has is the subset of had that the member already owns. The assignor prefers to keep these over
+	// partitions that the member has not received yet.
 	has Assignment
 }
 

@@ -143,7 +143,7 @@ func (ch *Change) resolve(g *Group, expression string, r *Resolved) {
 	g.setResolved(expression, r)
 	var value []byte
 	if r != nil {
-		r.Topics = slices.Clone(r.Topics) // The room of hidden topics would not count.
+		r.Topics = slices.Clone(r.Topics) // Drop the spare capacity, which memory accounting would miss.
 		value = r.encode()
 	}
 	ch.Write(key(kindRegex, g.ID, expression), value, func() { g.setResolved(expression, old) })

@@ -150,7 +150,7 @@ func (g *Group) SyncClassic(env *Env, id string, instance *string, generation in
 	case id == "":
 		return nil, ErrUnknownMember
 	case generation != c.Epoch:
-		return nil, fmt.Errorf("%w: it is %d, the member has %d", ErrIllegalGeneration, c.Epoch, generation)
+		return nil, fmt.Errorf("%w: expected %d, got %d", ErrIllegalGeneration, c.Epoch, generation)
 	case g.epoch > c.Epoch && c.State != Unrevoked:
 		return nil, ErrRebalanceInProgress
 	case protocolType != nil && *protocolType != "consumer", protocol != nil && *protocol != m.Classic.Protocols[0].Name:
@@ -186,7 +186,7 @@ func (g *Group) HeartbeatClassic(ch *Change, env *Env, id string, instance *stri
 	case id == "":
 		return ErrUnknownMember
 	case generation != c.Epoch:
-		return fmt.Errorf("%w: it is %d, the member has %d", ErrIllegalGeneration, c.Epoch, generation)
+		return fmt.Errorf("%w: expected %d, got %d", ErrIllegalGeneration, c.Epoch, generation)
 	case g.epoch > c.Epoch, c.State == Unrevoked, c.State == Unreleased && !g.waitsForOthers(m.ID, c):
 		return ErrRebalanceInProgress
 	}
@@ -239,7 +239,7 @@ func (g *Group) Upgrade(ch *Change, env *Env, generation int32, members []Classi
 			for _, p := range free {
 				taken[p] = true
 			}
-			return NewAssignment(slices.Clone(free)) // The room of the others would not count.
+			return NewAssignment(slices.Clone(free)) // Drop the spare capacity, which memory accounting would miss.
 		}
 		for i := range members {
 			m := members[i].Member
@@ -273,7 +273,7 @@ func (g *Group) Upgrade(ch *Change, env *Env, generation int32, members []Classi
 			if len(revoking) > 0 {
 				state = Unrevoked
 			}
-			known := cmp.Or(members[i].Generation, epoch) // a later one would be news to the member, and cost it its partitions
+			known := cmp.Or(members[i].Generation, epoch) // An epoch that the member has not seen would cost it its partitions.
 			c := justJoined.advance(state, known, had[i], revoking, known)
 			c.Previous = known
 			ch.current(g, members[i].ID, c)

@@ -44,7 +44,8 @@ func TestUpgradedMembersKeepWhatTheyOwn(t *testing.T) {
 	w.write(ch)
 	w.reload()
 	a, b := w.g.Current("a"), w.g.Current("b")
-	if !a.Assigned.Equal(parts(1, 0, 1)) || !b.Assigned.Equal(parts(1, 2, 3)) || a.Epoch != 7 || w.g.Epoch() != 7 || w.g.State() != "Stable" || !w.g.AllClassic() {
+	if !a.Assigned.Equal(parts(1, 0, 1)) || !b.Assigned.Equal(parts(1, 2, 3)) || a.Epoch != 7 || w.g.Epoch() != 7 ||
+		w.g.State() != "Stable" || !w.g.AllClassic() {
 		t.Fatalf("%+v %+v, epoch %d, %s", a, b, w.g.Epoch(), w.g.State())
 	}
 	if r, err := w.joinClassic(classicJoin("a", []int32{0, 1}, "t1")); err != nil || r.Epoch != 8 || !r.Assignment.Equal(a.Assigned) {
@@ -52,14 +53,16 @@ func TestUpgradedMembersKeepWhatTheyOwn(t *testing.T) {
 	}
 	generation, members := w.g.Downgrade(w.env)
 	var back kmsg.ConsumerMemberAssignment
-	if err := back.ReadFrom(members[1].Assignment); err != nil || generation != 8 || len(members) != 2 || len(back.Topics) != 1 || len(back.Topics[0].Partitions) != 2 {
+	if err := back.ReadFrom(members[1].Assignment); err != nil || generation != 8 || len(members) != 2 ||
+		len(back.Topics) != 1 || len(back.Topics[0].Partitions) != 2 {
 		t.Errorf("%d, %+v, %v", generation, members, err)
 	}
 	broken := formerMember("c", 0)
 	broken.Assignment = []byte{0}
 	empty := New("g")
 	ch = &Change{}
-	if err := empty.Upgrade(ch, w.env, 1, []ClassicMember{formerMember("a", 0), broken}); !errors.Is(err, ErrInconsistentProtocol) || len(ch.Records) != 0 || empty.Size() != 0 {
+	if err := empty.Upgrade(ch, w.env, 1, []ClassicMember{formerMember("a", 0), broken}); !errors.Is(err,
+		ErrInconsistentProtocol) || len(ch.Records) != 0 || empty.Size() != 0 {
 		t.Errorf("%v, %d records, %d members", err, len(ch.Records), empty.Size())
 	}
 }

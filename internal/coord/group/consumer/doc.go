@@ -1,6 +1,5 @@
-// Package consumer is the state machine of one consumer group of the next generation protocol
-// (KIP-848): its members' subscriptions, the target assignment, and each member's current
-// assignment.
+// Package consumer implements the state machine of a group that uses the consumer rebalance protocol
+// (KIP-848). It tracks subscriptions, the target assignment, and each member's current assignment.
 //
 // Three epochs show the progress of a group:
 //
@@ -10,9 +9,9 @@
 //  3. Each member moves to the target by itself, with its heartbeats. The member epoch is that of
 //     the target that it has reached.
 //
-// A member first gives up the partitions that the target takes from it (state Unrevoked). Then it
-// gets those that no other member has any more (state Unreleased while some are missing). So a
-// partition never has two owners.
+// During reconciliation, a member first revokes the partitions that are not in its target (state
+// Unrevoked). It then receives its new partitions as their previous owners release them (state
+// Unreleased). A partition therefore never has two owners.
 //
 // Every change of a Group is made with a Change. It collects the records to write, in Kafka's
 // formats (records*.go), and can be undone if they can't be written. Replay restores the Group from

@@ -11,13 +11,13 @@ var (
 	ErrUnknownMember = errors.New("the group has no such member")
 	// ErrFencedMemberEpoch: the member's epoch is wrong. The member must give up its partitions and
 	// join again (FENCED_MEMBER_EPOCH).
-	ErrFencedMemberEpoch = errors.New("the member's epoch is not the one known here; it must give up its partitions and join again")
+	ErrFencedMemberEpoch = errors.New("the member epoch is fenced; the member must give up its partitions and rejoin")
 	// ErrStaleMemberEpoch: a commit or fetch has another epoch than the member
 	// (STALE_MEMBER_EPOCH).
-	ErrStaleMemberEpoch = errors.New("the member's epoch is not the one known here")
+	ErrStaleMemberEpoch = errors.New("the member epoch is stale")
 	// ErrIllegalGeneration is ErrStaleMemberEpoch for a member by the classic protocol
 	// (ILLEGAL_GENERATION).
-	ErrIllegalGeneration = errors.New("the generation is not the group's")
+	ErrIllegalGeneration = errors.New("the generation does not match the group's current generation")
 	// ErrUnreleasedInstance: another member has the group.instance.id and has not left
 	// (UNRELEASED_INSTANCE_ID).
 	ErrUnreleasedInstance = errors.New("another member with this group.instance.id has not left the group")

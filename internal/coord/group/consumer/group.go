@@ -156,7 +156,7 @@ type Usage struct{ bytes, planned, members int }
 // UsageOf returns a group's present size.
 func UsageOf(g *Group) Usage { return Usage{g.Bytes(), g.planned, g.Size()} }
 
-// Exceeded reports whether the group has grown by more than room bytes. It is false for a removal
+// Exceeded reports whether the group has grown by more than budget bytes. It is false for a removal
 // of members without a larger target, because a group must always be able to become empty.
 func (u Usage) Exceeded(g *Group, room int) bool {
 	return g.Bytes()-u.bytes > room && (g.Size() >= u.members || g.planned > u.planned)
@@ -170,8 +170,8 @@ func (g *Group) Shrink() {
 	g.ids, g.rows = slices.Clone(g.ids), slices.Clone(g.rows)
 }
 
-// Shrunk returns a copy of a map without the room of deleted entries, which maps.Clone would keep.
-// The copy of nil is nil.
+// Shrunk copies a map without the capacity left by deleted entries, which maps.Clone would keep. The
+// copy of nil is nil.
 func Shrunk[K comparable, V any](m map[K]V) map[K]V {
 	if m == nil {
 		return nil

@@ -20,11 +20,11 @@ type Env struct {
 	Assignors []string
 	// NewID returns the id of a new member that sends none (v0).
 	NewID func() string
-	// Sees says whether the member may know of a topic that its regular expression matches. nil: it
-	// may know of all.
+	// Sees reports whether the member is authorized to see a topic that its regular expression
+	// matches. If it is nil, all topics are visible.
 	Sees func(topic string) bool
-	// NoNewTopics says that no member asks, and that there are topics which some may not know of.
-	// Then regular expressions match no more than they did, until the next heartbeat.
+	// NoNewTopics is set when ACLs may hide topics and there is no requesting member to authorize.
+	// Regular expressions then match no additional topics until the next heartbeat.
 	NoNewTopics bool
 }
 
@@ -85,7 +85,7 @@ func (hb *Heartbeat) Check(env *Env) error {
 	case hb.Epoch < leavesTemporarily:
 		return invalid("the member epoch %d is not allowed", hb.Epoch)
 	case hb.Epoch == leavesTemporarily && hb.Instance == nil:
-		return invalid("only a static member, with an instance id, can leave for a while")
+		return invalid("only a static member, with an instance id, can leave temporarily")
 	case hb.Epoch == 0 && hb.RebalanceTimeout == -1:
 		return invalid("the first heartbeat must have a rebalance timeout")
 	case hb.Epoch == 0 && (!hb.HasOwned || len(hb.Owned) > 0):
@@ -212,7 +212,7 @@ func (g *Group) admit(ch *Change, hb *Heartbeat, id string) (m *Member, cur *Cur
 	// is accepted if the member has no other partitions than those that it may use.
 	missedAnswer := hb.Epoch == cur.Previous && hb.Epoch < cur.Epoch && hb.HasOwned && len(hb.Owned.minus(cur.Assigned)) == 0
 	if hb.Epoch != cur.Epoch && !missedAnswer {
-		return nil, nil, fmt.Errorf("%w: it is %d, the member has %d", ErrFencedMemberEpoch, cur.Epoch, hb.Epoch)
+		return nil, nil, fmt.Errorf("%w: expected %d, got %d", ErrFencedMemberEpoch, cur.Epoch, hb.Epoch)
 	}
 	return m, cur, nil
 }
@@ -264,7 +264,7 @@ func (g *Group) update(ch *Change, env *Env, hb *Heartbeat, old *Member) error {
 	if hb.Topics != nil {
 		m.Topics = slices.Clone(hb.Topics)
 		slices.Sort(m.Topics)
-		m.Topics = slices.Clone(slices.Compact(m.Topics)) // The room of repeated names would not count.
+		m.Topics = slices.Clone(slices.Compact(m.Topics)) // Drop the spare capacity, which memory accounting would miss.
 	}
 	if hb.Regex != nil {
 		m.Regex = *hb.Regex

@@ -7,7 +7,7 @@ import "slices"
 type match struct {
 	version uint64 // of the topics
 	time    int64  // ms since 1970
-	hides   bool   // matching topics were left out, because the member may not know of them
+	hides   bool   // matching topics were left out, because the member is not authorized to see them
 }
 
 // matchPause is the time in ms after which hidden topics are checked again. Permissions change

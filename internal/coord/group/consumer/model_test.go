@@ -284,7 +284,8 @@ func (m *model) stepClassic(c *client, lostAnswer, notWritten bool) {
 		}
 	})
 	ch := &Change{}
-	a, err := m.g.JoinClassic(ch, m.env, &ClassicJoin{Member: c.id, SessionTimeout: 1000, RebalanceTimeout: 1000, Protocols: []Protocol{{"range", meta.AppendTo(nil)}}})
+	a, err := m.g.JoinClassic(ch, m.env, &ClassicJoin{Member: c.id, SessionTimeout: 1000, RebalanceTimeout: 1000,
+		Protocols: []Protocol{{"range", meta.AppendTo(nil)}}})
 	if notWritten {
 		ch.Undo()
 		return

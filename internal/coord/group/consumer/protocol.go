@@ -121,7 +121,8 @@ func classicSubscription(t *Topics, protocols []Protocol) (topics []string, owne
 	case err != nil:
 		return nil, nil, nil, fmt.Errorf("%w: its subscription can't be read: %w", ErrInconsistentProtocol, err)
 	case len(names) > MaxTopics || len(has.list) > maxOwned:
-		return nil, nil, nil, fmt.Errorf("%w: it subscribes to more than %d topics, or has more than %d partitions", ErrInconsistentProtocol, MaxTopics, maxOwned)
+		return nil, nil, nil, fmt.Errorf("%w: it subscribes to more than %d topics, or has more than %d partitions",
+			ErrInconsistentProtocol, MaxTopics, maxOwned)
 	}
 	return append([]string{}, sortedKeys(names)...), has.list, rack, nil
 }

@@ -49,7 +49,8 @@ func TestHostileSubscriptionAllocatesNothing(t *testing.T) {
 			t.Errorf("%s: %d bytes for %d (%v)", name, n, size, err)
 		}
 	}
-	again := kmsg.ConsumerMemberMetadata{Version: 1, OwnedPartitions: []kmsg.ConsumerMemberMetadataOwnedPartition{{Topic: "t", Partitions: make([]int32, size/4)}}}
+	again := kmsg.ConsumerMemberMetadata{Version: 1,
+		OwnedPartitions: []kmsg.ConsumerMemberMetadataOwnedPartition{{Topic: "t", Partitions: make([]int32, size/4)}}}
 	same := again.AppendTo(nil)
 	if n := allocated(func() { _, _, _, _ = classicSubscription(topics, []Protocol{{"range", same}}) }); n > 64<<10 {
 		t.Errorf("one partition again and again: %d bytes for %d", n, size)
@@ -97,7 +98,8 @@ func FuzzSubscription(f *testing.F) {
 		}
 		var topics []string
 		var owned, assigned []named
-		rack, err := ReadSubscription(b, func(name string) { topics = append(topics, name) }, func(name string, p int32) { owned = append(owned, named{name, p}) })
+		rack, err := ReadSubscription(b, func(name string) { topics = append(topics, name) },
+			func(name string, p int32) { owned = append(owned, named{name, p}) })
 		var want kmsg.ConsumerMemberMetadata
 		if wantErr := want.ReadFrom(b); (err == nil) != (wantErr == nil) {
 			t.Fatalf("%v, kmsg: %v", err, wantErr)

@@ -37,7 +37,7 @@ func (g *Group) next(id string, c *Current, epoch int32, holds func(Assignment) 
 	var got Assignment
 	state := Stable
 	for _, p := range target.minus(kept) {
-		// Its own are those that it has just given up.
+		// The member may still be listed as the owner of partitions that it has just revoked.
 		if owner := g.owners[p]; owner != "" && owner != id {
 			state = Unreleased
 			continue

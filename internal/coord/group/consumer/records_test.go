@@ -29,7 +29,8 @@ func TestRecordsAreKafkas(t *testing.T) {
 		{"current", (&Current{Epoch: 3, Previous: 2, State: Unrevoked, Assigned: p, Since: []int32{3, 3}}).encode(),
 			"0000" + "00000003" + "00000002" + "01" + "02" + hex.EncodeToString(p[0].Topic[:]) + "03" + "00000000" + "00000001" +
 				"010009" + "03" + "00000003" + "00000003" + "01" + "00"},
-		{"regular expression", (&Resolved{Topics: []string{"a"}, Version: 1, Time: 2}).encode(), "0000" + "02" + "0261" + "0000000000000001" + "0000000000000002" + "00"},
+		{"regular expression", (&Resolved{Topics: []string{"a"}, Version: 1, Time: 2}).encode(),
+			"0000" + "02" + "0261" + "0000000000000001" + "0000000000000002" + "00"},
 		{"member", m.encode(), "0000" + "0269" + "00" + "0263" + "032f68" + "02" + "0274" + "01" + "000003e8" + "0672616e6765" +
 			"010011" + "01" + "00000007" + "02" + "0672616e6765" + "030102" + "00" + "00"},
 	} {

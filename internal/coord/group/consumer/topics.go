@@ -17,7 +17,7 @@ type Topic struct {
 	Partitions int32
 }
 
-// Topics has the topics of the cluster at one moment. It is immutable.
+// Topics is an immutable snapshot of the cluster's topics.
 type Topics struct {
 	// Version is different for different sets of topics.
 	Version uint64

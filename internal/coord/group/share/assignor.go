@@ -20,8 +20,8 @@ func assign(topics []Topic, subscribers map[string][]string, previous map[string
 			holders[p], load[m] = append(holders[p], m), load[m]+1
 			target[ids[m]] = append(target[ids[m]], consumer.Partition{Topic: t.ID, Index: int32(p)})
 		}
-		// The first round leaves each partition one of its members, so that it is read while the
-		// others have yet to hear of their targets.
+		// The first pass keeps one existing member on each partition, so that consumption continues
+		// until the others receive their new assignments.
 		for round := range 2 {
 			for p := range partitions {
 				for m, id := range ids {

@@ -1,9 +1,10 @@
-// Package share is the state machine of a share group's membership (KIP-932). It does no I/O. Like
-// package consumer, it changes a group in memory and adds the records to a consumer.Change.
+// Package share implements the membership state machine of a share group (KIP-932). It does no I/O.
+// Like package consumer, it updates a group in memory and adds the records to a consumer.Change.
 //
-// Several members may have the same partition, so nothing is revoked: a member gets its target with
-// its next heartbeat. What has become of each record is kept by the partitions (partition/share).
-// This package lists the topics that have such state, and assigns only partitions that have it.
+// A partition can be assigned to several members, so there is no revocation: a member receives its
+// target assignment with its next heartbeat. The partitions store each record's delivery state
+// (partition/share). This package tracks which topics have that state, and assigns only partitions
+// where it is initialized.
 package share
 
 import (
@@ -28,7 +29,7 @@ type Member struct {
 	Topics               []string // sorted
 }
 
-// current is what a member has been told.
+// current is the epoch and assignment last sent to a member.
 type current struct {
 	epoch, previous int32
 	assigned        consumer.Assignment
@@ -55,7 +56,7 @@ type Env struct {
 	Topics   *consumer.Topics
 	MaxSize  int // members
 	MaxBytes int // the size beyond which the group must not grow
-	// Round returns how often a mirror has become one, and 0 for other topics. It may be nil.
+	// Round returns how many times a topic has become a mirror, or 0 if it is not one. It may be nil.
 	Round func(topic string) int32
 	// Keeps reports whether the group keeps its unfinished records in a topic. It may be nil.
 	Keeps func(topic string) bool

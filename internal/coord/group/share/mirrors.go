@@ -6,7 +6,8 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 )
 
-// A link copies a group's starts in a mirror until the group uses that mirror itself.
+// A cluster link syncs a group's start offsets for a mirror topic until the group uses that topic in
+// this cluster.
 
 func (env *Env) round(topic string) int32 {
 	if env.Round == nil {
@@ -35,14 +36,14 @@ func (g *Group) markUsed(ch *consumer.Change, env *Env, names []string) {
 	})
 }
 
-// Uses reports whether the group has used a mirror in this cluster, so that its starts are its own.
+// Uses reports whether the group has used a mirror topic in this cluster, which stops offset syncing.
 func (g *Group) Uses(env *Env, name string) bool {
 	t, _ := g.named(env, name)
 	return g.subscribes(name) || t.Used == env.round(name)
 }
 
-// Follow lists a mirror whose starts a link is about to set, as Alter does for an administrator.
-// older becomes its Topic.Older.
+// Follow tracks a mirror topic whose start offsets a link is about to set, as Alter does for an
+// administrator. older becomes its Topic.Older.
 func (g *Group) Follow(ch *consumer.Change, env *Env, t consumer.Topic, older int32) error {
 	topics := slices.Clone(g.topics)
 	i, listed := search(topics, t.ID)

@@ -90,7 +90,7 @@ func (env *Env) keeps(topic string) bool {
 	return env.Keeps != nil && env.Keeps(topic) && env.round(topic) == 0
 }
 
-// Unkept returns the names of such topics in which some partitions may lack state.
+// Unkept returns the topics for which keeps is true and some partitions may still lack state.
 func (g *Group) Unkept(env *Env) (names []string) {
 	for _, t := range g.topics {
 		if now := env.Topics.WithID(t.ID); now != nil && t.Ready < now.Partitions && env.keeps(t.Name) {
@@ -114,7 +114,8 @@ func (g *Group) subscribes(name string) bool {
 	return false
 }
 
-// Finish notes that all partitions of some results of Pending or Delete have done their work.
+// Finish records that all partitions of these topics, which Pending or Delete returned, have created
+// or removed their state.
 func (g *Group) Finish(ch *consumer.Change, done []Topic) {
 	g.edit(ch, done, func(t *Topic, was Topic) bool {
 		switch {
@@ -142,9 +143,9 @@ func (g *Group) Delete(ch *consumer.Change, which func(Topic) bool) (marked []To
 	return marked
 }
 
-// Alter lists topics whose offsets an administrator is about to set. They are not ready afterwards.
-// So their partitions hear from the coordinator again before a member gets them, and refuse the
-// administrator's request if it arrives later than that.
+// Alter tracks topics whose offsets an administrator is about to set, and marks them as not ready. The
+// coordinator therefore calls their partitions again before assigning them, which fences the
+// administrator's request if it arrives late.
 func (g *Group) Alter(ch *consumer.Change, env *Env, names []string) error {
 	return g.within(ch, env, func() {
 		g.track(ch, env, names, func(string) bool { return false })

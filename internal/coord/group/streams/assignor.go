@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// plan is a target that is being computed.
+// plan is a target assignment that is being computed.
 type plan struct {
 	g     *Group
 	env   *Env
@@ -15,7 +15,7 @@ type plan struct {
 	slots []*slot   // the same in one list
 }
 
-// seat is a member in a plan.
+// plannedMember is a member's state in a plan.
 type seat struct {
 	id       string
 	host     *process
@@ -34,12 +34,12 @@ type process struct {
 	share   int // its active tasks of the subtopology that spread is placing
 }
 
-// slot is a task in a plan.
+// plannedTask is a task's state in a plan.
 type slot struct {
 	task
 	stateful bool
 	siblings int     // the tasks of its subtopology
-	claims   []claim // in the order of the seats
+	claims   []claim // in the order of plan.members
 	home     *seat   // where it runs, or could start soonest; nil if nobody has its state
 	warming  *seat   // who has a warm-up in the previous target
 	owner    *seat
@@ -192,8 +192,8 @@ func (p *plan) ranks(id string) map[task]int {
 	return ranks
 }
 
-// release takes tasks from the members above their quota. It takes them from the subtopologies of
-// which their process has most beyond its share, and prefers those whose state a taker has.
+// release takes tasks from members above their quota. It picks the subtopologies that are most
+// overrepresented in their process, and prefers tasks whose state is on a member with spare capacity.
 func (p *plan) release() {
 	type part struct {
 		host *process
@@ -251,8 +251,9 @@ func (p *plan) spread(sub []*slot) {
 	}
 }
 
-// warmUp writes the active tasks into the targets. A task whose new owner would have to restore it
-// stays at home, and some of these owners get a warm-up. Warm-ups under way go first.
+// warmUp adds the active tasks to the target assignments. A task whose new owner would have to restore
+// its state stays where it is, and some of those owners get a warm-up task. Warm-ups in progress have
+// priority.
 func (p *plan) warmUp() {
 	var begun, others []*slot
 	for _, t := range p.slots {
@@ -273,8 +274,8 @@ func (p *plan) warmUp() {
 	}
 }
 
-// addStandbys first keeps the copies that are well placed, and then adds what is missing. A warm-up
-// displaces no standby, but saves a new one.
+// addStandbys keeps the well-placed standby replicas, and then adds the missing ones. A warm-up never
+// displaces an existing standby, but makes a new one unnecessary.
 func (p *plan) addStandbys() {
 	stateful := slices.DeleteFunc(slices.Clone(p.slots), func(t *slot) bool { return !t.stateful })
 	fair := (len(stateful)*p.env.Standbys + len(p.seats) - 1) / len(p.seats)

@@ -70,7 +70,8 @@ func TestStandbysAreInOtherZonesAndTakeOver(t *testing.T) {
 	w.threads = w.threads[1:]
 	w.rest()
 	for _, m := range w.threads {
-		w.want("a task that is active without state", m.owned.some(func(t task, r role) bool { return t.sub == "1" && r == active && had[m][t] == none }), false)
+		w.want("a task that is active without state",
+			m.owned.some(func(t task, r role) bool { return t.sub == "1" && r == active && had[m][t] == none }), false)
 	}
 }
 

@@ -1,8 +1,8 @@
-// Package streams is the state machine of a streams group (KIP-1071), whose members run the tasks
-// of a Kafka Streams application. It does no I/O. Like package consumer, it changes a group in
-// memory and adds the records to a consumer.Change.
+// Package streams implements the state machine of a streams group (KIP-1071), which assigns the tasks
+// of a Kafka Streams application. It does no I/O. Like package consumer, it updates a group in memory
+// and adds the records to a consumer.Change.
 //
-//  1. Members bring a topology. With the cluster's topics it yields the tasks (layout.go).
+//  1. Members send a topology. The tasks are derived from it and the topic metadata (layout.go).
 //  2. Each change of members, tasks or settings begins an epoch with a target (assignor.go).
 //  3. With their heartbeats, members move to the target (reconcile.go). A task is active at one
 //     member at most, and only that member can commit its offsets.
@@ -58,7 +58,7 @@ type member struct {
 	process              string
 	endpoint             *kmsg.Endpoint
 	tags                 map[string]string
-	warmsUp              bool // it reports how far its copies are
+	warmsUp              bool // it reports its tasks' changelog offsets
 }
 
 // stored is the part of a group that follows from its records. It changes only through Replay.
@@ -86,13 +86,13 @@ type Group struct {
 	id string
 	stored
 
-	// A new coordinator begins without these.
+	// These fields are not persisted, so a new coordinator starts without them.
 	reports     map[string]report
 	reportBytes int
 	delayUntil  time.Duration
 	shutdownBy  string
 
-	// These save work, and Replay resets them.
+	// These fields are caches, which Replay resets.
 	layout    *layout
 	endpoints *endpoints
 	settled   bool   // the target fits the members, the layout and settings

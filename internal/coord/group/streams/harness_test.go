@@ -77,7 +77,8 @@ func (w *world) add(ids ...string) *thread {
 }
 
 func (w *world) request(m *thread) *Heartbeat {
-	r := &kmsg.StreamsGroupHeartbeatRequest{Version: m.version, Group: "g", MemberID: m.id, MemberEpoch: m.epoch, InstanceID: m.instance, RebalanceTimeoutMillis: -1}
+	r := &kmsg.StreamsGroupHeartbeatRequest{Version: m.version, Group: "g", MemberID: m.id, MemberEpoch: m.epoch,
+		InstanceID: m.instance, RebalanceTimeoutMillis: -1}
 	if m.epoch == 0 {
 		r.Topology, r.ProcessID, r.RebalanceTimeoutMillis = w.topology, &m.process, 1000
 		r.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: m.process, Port: 80}

@@ -23,7 +23,7 @@ var (
 	ErrOffsetsWanted = errors.New("the coordinator does not know the member's offsets or tasks yet")
 )
 
-// away is the epoch of a static member that has left and keeps its place.
+// away is the epoch of a static member that has left temporarily and keeps its membership.
 const away = -2
 
 // Heartbeat is a member's request. Epoch 0 joins, and one below 0 leaves. A null field is
@@ -159,7 +159,7 @@ func (g *Group) identify(hb *Heartbeat) error {
 	// The member may have missed the answer with its epoch.
 	beyond := func(t task, r role) bool { return c.role(t) == none || r == active && c.role(t) != active }
 	if hb.MemberEpoch != c.previous || c.epoch == away || hb.owned == nil || hb.owned.some(beyond) {
-		return fmt.Errorf("%w: it is %d, the member has %d", consumer.ErrFencedMemberEpoch, c.epoch, hb.MemberEpoch)
+		return fmt.Errorf("%w: expected %d, got %d", consumer.ErrFencedMemberEpoch, c.epoch, hb.MemberEpoch)
 	}
 	return nil
 }
@@ -321,8 +321,9 @@ func (m member) missingTags(env *Env) *Status {
 	return status(StatusMissingTags, "Client %.200q lacks tags of streams.rack.aware.assignment.tags: %s.", m.clientID, few(missing))
 }
 
-// interval returns the time until a member's next heartbeat. A task stands still until its next
-// owner hears of it. So the configured interval is for members that expect no news.
+// interval returns the time until a member's next heartbeat. A reassigned task is stalled until its
+// new owner's next heartbeat, so the full configured interval applies only to members that expect no
+// assignment change.
 func (g *Group) interval(env *Env, c current) time.Duration {
 	const (
 		urgent    = 100 * time.Millisecond
@@ -335,7 +336,7 @@ func (g *Group) interval(env *Env, c current) time.Duration {
 	case g.layout.problem != nil: // Java gives source topics two intervals to appear.
 	case env.Now < g.delayUntil:
 		wait = min(eager, g.delayUntil-env.Now+time.Millisecond)
-	case c.state == unreleased: // Its task may stand still already.
+	case c.state == unreleased: // Its task may be stalled already.
 		wait = min(max(urgent, paced), eager)
 	case c.warming:
 		wait = eager

@@ -125,7 +125,9 @@ func (l *layout) compare(internal map[string]kmsg.TopicInfo, topics *consumer.To
 		if have, want := topics.Named(name), internal[name]; have == nil {
 			create = append(create, want)
 		} else if have.Partitions != want.NumPartitions {
-			return status(StatusWrongPartitions, "The internal topic %s has %d partitions and needs %d. Reset the application.", name, have.Partitions, want.NumPartitions)
+			return status(StatusWrongPartitions,
+				"The internal topic %s has %d partitions and needs %d. Reset the application.", name, have.Partitions,
+				want.NumPartitions)
 		}
 	}
 	if l.create = create; create != nil {

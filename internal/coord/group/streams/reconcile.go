@@ -16,8 +16,8 @@ const (
 	unreleased = 3 // it waits for tasks that others have
 )
 
-// current is what a member has been told. An active task that becomes a standby in place is in both
-// assigned and revoking.
+// current is the assignment last sent to a member. An active task that becomes a standby on the same
+// member is in both assigned and revoking.
 type current struct {
 	epoch, previous    int32
 	state              int8
@@ -29,8 +29,8 @@ type current struct {
 // role returns the most that the member may be doing with a task.
 func (c current) role(t task) role { return cmp.Or(c.revoking[t], c.assigned[t]) }
 
-// revoked reports whether a member that owns some tasks has given up what it must. owned is nil if
-// the member has not said.
+// revoked reports whether a member's owned tasks show that it has completed its revocation. owned is
+// nil if the member has not reported them.
 func (c current) revoked(owned tasks) bool {
 	return !c.revoking.some(func(t task, _ role) bool {
 		return owned == nil || owned[t] == active || owned[t] != none && c.assigned[t] == none
@@ -75,9 +75,9 @@ func (g *Group) reconcile(ch *consumer.Change, hb *Heartbeat) bool {
 	return true
 }
 
-// released reports whether a heartbeat proves that its sender has given up what c demands. It must
-// have the epoch that came with the demand. Any other one may be a late copy from before the member
-// got these tasks.
+// released reports whether a heartbeat proves that its sender has revoked the tasks that c requires.
+// It must carry the epoch of that revocation. Any other heartbeat may be a delayed duplicate from
+// before the member received these tasks.
 func (g *Group) released(c current, hb *Heartbeat) bool {
 	if !c.revoked(hb.owned) {
 		return false

@@ -8,13 +8,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// report says how far a member's copies of state are. Each number is a sum over the changelogs of a
-// task. A map is nil until this coordinator has got it.
+// report holds the changelog offsets that a member has reported. Each value is the sum over a task's
+// changelogs. A map is nil until this coordinator has received it.
 type report struct {
 	offsets, ends map[task]int64
 	found         map[task]int64 // ends of warm-ups that the coordinator has looked up
 	asked         bool           // the member has had a reason to send both maps to this coordinator
-	early         bool           // it has listed none of the tasks to give up, before it had heard of that
+	early         bool           // it reported none of the tasks to revoke, but before it knew of the revocation
 }
 
 func (r report) bytes() int { return 80 * (len(r.offsets) + len(r.ends)) }

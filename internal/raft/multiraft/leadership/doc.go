@@ -1,6 +1,6 @@
-// Package leadership decides when a replica campaigns, gives its leadership away, or lets its Raft
-// group sleep. It reads no clock and sends nothing: an Observation goes in, and a Decision comes
-// out.
+// Package leadership decides when a replica campaigns, transfers its leadership, or quiesces its
+// idle Raft group (sleep). It reads no clock and sends nothing: an Observation goes in, and a
+// Decision comes out.
 //
 // Plain Raft has one rule (paper, section 5.2): a follower that hears no leader for an election
 // timeout campaigns. The raft library applies it whenever it gets ticks, so the usual decision is
@@ -9,18 +9,19 @@
 //
 // The exceptions, with the numbers of docs/internals/raft.md:
 //
-//   - An unfit replica should not lead, because its records are damaged or its disk is full (7,
-//     11). It votes and appends like any other. It does not campaign, refuses the leadership, and
-//     gives away the leadership that it has. It leads all the same if it is the only voter, if the
-//     leader leaves the group and has chosen it, or if there has been no leader for a long time:
-//     damage can only be repaired while there is one.
-//   - A silent replica on a living node is slow, not dead (25). An election costs more than the
+//   - An ineligible replica should not lead, because its records are corrupt or its disk is full
+//     (7, 11). It votes and appends like any other. It does not campaign, refuses the leadership,
+//     and transfers the leadership that it has. It leads all the same if it is the only voter, if
+//     the leader leaves the group and has chosen it, or if there has been no leader for a long
+//     time: corruption can only be repaired while there is one.
+//   - A silent replica on a live node is slow, not dead (25). An election costs more than the
 //     heartbeats that it replaces, so thousands of groups on overloaded nodes would keep each other
 //     from ever having leaders. For Leniency election timeouts a follower waits for such a leader,
 //     and a leader counts such followers as active. A follower that waits still votes.
 //   - The followers of a leader on a dead node campaign at once, in the order of their ids (16).
-//   - A leader whose log is stalled gives its leadership away (11).
-//   - A replica on a sick node is sidelined while the voters on sound nodes are a majority (26). It
-//     acts as an unfit one does. If it does not hand over in time, a follower deposes it.
+//   - A leader whose log is stalled transfers its leadership (11).
+//   - A replica on a degraded node is sidelined while the voters on healthy nodes are a majority
+//     (26). It acts as an ineligible one does. If it does not transfer leadership in time, a
+//     follower deposes it.
 //   - A leader with nothing to do puts its group to sleep (16).
 package leadership

@@ -35,7 +35,8 @@ func (s *State) Tick(o *Observation) Decision {
 	return Decision{Do: do}
 }
 
-// AfterTick decides about the things that are repeated until they succeed.
+// AfterTick decides on the actions that are retried until they succeed, such as transfers and
+// campaigns.
 func (s *State) AfterTick(o *Observation) Decision {
 	if o.Now > s.wanted.until || !o.Leads {
 		s.wanted = wantedTransfer{}
@@ -82,8 +83,9 @@ func (s *State) LeaderGone(o *Observation, node int32) Decision {
 	return Decision{Do: ForgetLeader | Campaign}
 }
 
-// Accepts says whether the replica takes the leadership that another one offers. An unfit replica
-// takes it from a leader that leaves the group, which has chosen it because no fit one stays.
+// Accepts says whether the replica takes the leadership that another one offers. An ineligible
+// replica takes it from a leader that leaves the group, which has chosen it because no eligible one
+// stays.
 func (s *State) Accepts(o *Observation, from uint64) bool { return !s.abstains(o) || !o.stays(from) }
 
 func (s *State) onlyVoter(o *Observation) bool {
@@ -111,7 +113,7 @@ func (s *State) forgetSilentLeader(o *Observation) Action {
 	return Nothing
 }
 
-// lastResort has an unfit replica campaign once in each election timeout, after a long time
+// lastResort has an ineligible replica campaign once in each election timeout, after a long time
 // without a leader. The replica picks a random tick in each timeout. With fixed ticks, two replicas
 // could split the votes in every election.
 func (s *State) lastResort(o *Observation) Action {
@@ -134,8 +136,8 @@ func (s *State) campaignIsDue(o *Observation) bool {
 	return due && !s.abstains(o) && o.Role != Candidate
 }
 
-// keepFollowers keeps a leader in office whose majority has answered not long ago. Raft checks
-// once in each election timeout whether a majority is active, and steps down otherwise.
+// keepFollowers prevents a leader from stepping down if a majority has responded recently. Raft
+// checks once in each election timeout whether a majority is active, and steps down otherwise.
 func (s *State) keepFollowers(o *Observation) Action {
 	if o.Now%((s.election+1)/2) != 0 {
 		return Nothing

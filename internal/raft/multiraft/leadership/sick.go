@@ -2,15 +2,17 @@ package leadership
 
 import "slices"
 
-// Sickness is the cluster's verdict on its nodes. A node that is down is in neither list.
+// NodeHealth lists the nodes that the cluster considers degraded (gray failure) and healthy. A node
+// that is down is in neither list.
 type Sickness struct{ Sick, Sound []int32 }
 
-// deposeInterval is the least time between two attempts of a follower to depose a sick leader, in
-// election timeouts. A sick replica is elected again if no other can be, and must then be left to serve.
+// deposeInterval is the least time between two attempts of a follower to depose a degraded leader,
+// in election timeouts. A degraded replica is elected again if no other can be, and must then be
+// left to serve.
 const deposeInterval = 30
 
-// sidelined says whether a replica is on a sick node, and the voters on sound nodes are a majority
-// without it.
+// sidelined says whether a replica is on a degraded node, and the voters on healthy nodes are a
+// majority without it.
 func (o *Observation) sidelined(replica uint64) bool {
 	if len(o.Sick) == 0 {
 		return false
@@ -32,15 +34,16 @@ func (o *Observation) sound(replica uint64) bool {
 	return slices.Contains(o.Sound, node)
 }
 
-// shouldNotLead says whether this replica is unfit or sidelined.
+// shouldNotLead says whether this replica is ineligible or sidelined.
 func (s *State) shouldNotLead(o *Observation) bool { return o.Health != Fit || o.sidelined(s.self) }
 
-// passesOver says the same of another replica, as far as a leader knows.
+// passesOver reports whether another replica is ineligible or sidelined, as far as this leader
+// knows.
 func (s *State) passesOver(o *Observation, replica uint64) bool {
 	return s.Unfit(replica, o.Now) || o.sidelined(replica)
 }
 
-// watchSickLeader counts the ticks for which the leader has been sidelined.
+// watchDegradedLeader counts the ticks for which the leader has been sidelined.
 func (s *State) watchSickLeader(o *Observation) {
 	if o.sidelined(o.Leader) {
 		s.sickLeader++
@@ -55,8 +58,8 @@ func (s *State) watchSickLeader(o *Observation) {
 }
 
 // deposes says whether this follower takes the leadership from a sidelined leader now. That leader
-// has had an election timeout to hand over. It can't if its entries reach no follower, although its
-// heartbeats do. The sound voters try in the order of their ids.
+// has had an election timeout to transfer leadership. It can't if its entries reach no follower,
+// although its heartbeats do. The healthy voters try in the order of their ids.
 func (s *State) deposes(o *Observation) bool {
 	if s.sickLeader < s.election || o.Now < s.deposeFrom || s.shouldNotLead(o) || !o.stays(s.self) {
 		return false

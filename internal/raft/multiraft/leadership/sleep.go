@@ -25,7 +25,7 @@ func (s *State) idle(o *Observation) Action {
 
 // allHave says whether a majority, and every replica on a connected node, has the whole log. A node
 // that is down does not count: its connection wakes the leader. But raft must have marked its
-// replica as inactive first. That takes ticks, and a change of members relies on the mark.
+// replica as inactive first. That takes ticks, and a membership change relies on the mark.
 func (s *State) allHave(o *Observation) bool {
 	if o.Joint || o.Transferring || s.Keeps(o.Now) {
 		return false

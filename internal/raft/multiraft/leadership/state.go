@@ -4,13 +4,14 @@ import "slices"
 
 // These times are in election timeouts.
 const (
-	// Leniency is how long a silent replica on a living node counts as slow.
+	// Leniency is how long a silent replica on a live node counts as slow.
 	Leniency = 5
-	// DamagedPatience is how long a damaged replica waits for a leader before it campaigns.
+	// DamagedCampaignDelay is how long a corrupt replica waits for a leader before it campaigns.
 	DamagedPatience = 20
-	// NodeUnfitPatience is the same on an unfit node. Such a replica can serve all records.
+	// IneligibleCampaignDelay is the same on an ineligible node. Such a replica can serve all
+	// records.
 	NodeUnfitPatience = 3
-	// yieldInterval is how often a leader that should not lead tries to hand over.
+	// yieldInterval is how often a leader that should not lead tries to transfer leadership.
 	yieldInterval = 2
 )
 
@@ -19,7 +20,7 @@ const (
 	// SuccessionTicks separates the campaigns of two successors of a dead leader. It is enough
 	// for the first one to be elected.
 	SuccessionTicks = 3
-	// ReportTicks is how often an unfit follower reports to its leader.
+	// ReportTicks is how often an ineligible follower reports to its leader.
 	ReportTicks = 5
 	// reportLifetime is how long such a report counts.
 	reportLifetime = 4 * ReportTicks
@@ -29,7 +30,7 @@ const (
 type Config struct {
 	Self          uint64 // its id
 	ElectionTicks uint64
-	// Spread is a hash of its id. It keeps unfit replicas from campaigning at the same tick.
+	// Spread is a hash of its id. It keeps ineligible replicas from campaigning at the same tick.
 	Spread uint64
 	// Campaign has it campaign from the start, without waiting for an election timeout.
 	Campaign bool
@@ -50,17 +51,17 @@ type State struct {
 	// term shows that one of them has campaigned. 0: the replica defers to none.
 	deferTerm uint64
 
-	// The leader, which may be this replica, has been sidelined for sickLeader ticks. This replica
-	// deposes none before the tick deposeFrom.
+	// The leader, which may be this replica, has been sidelined for degradedLeader ticks. This
+	// replica deposes none before the tick deposeFrom.
 	sickLeader, deposeFrom uint64
 
 	// A leader's knowledge of its followers.
 	answered   uint64            // a bit for each voter that has answered lately
 	majorityAt uint64            // the tick at which a majority had last answered
 	keptAt     uint64            // the tick at which silent ones were last counted as active
-	reports    map[uint64]report // of unfit ones, by replica
+	reports    map[uint64]report // of ineligible ones, by replica
 
-	yieldedAt uint64 // the tick of the last attempt to give the leadership away
+	yieldedAt uint64 // the tick of the last attempt to transfer the leadership
 	wanted    wantedTransfer
 
 	// The replica was last busy at tick idleSince, with lastIndex as its log's last index.
@@ -94,13 +95,14 @@ func (s *State) HeardFollower(replica uint64, voters []uint64) {
 	}
 }
 
-// report is the health that an unfit replica has reported, and the tick until which that counts.
+// report is the health that an ineligible replica has reported, and the tick until which that
+// counts.
 type report struct {
 	health Health
 	until  uint64
 }
 
-// HeardFitness records another replica's report.
+// HeardEligibility records another replica's report.
 func (s *State) HeardFitness(replica uint64, health Health, now uint64) {
 	if health == Fit {
 		delete(s.reports, replica)
@@ -112,10 +114,10 @@ func (s *State) HeardFitness(replica uint64, health Health, now uint64) {
 	s.reports[replica] = report{health, now + reportLifetime}
 }
 
-// Unfit says whether another replica has lately reported that it should not lead.
+// Ineligible says whether another replica has lately reported that it should not lead.
 func (s *State) Unfit(replica, now uint64) bool { return s.reports[replica].until > now }
 
-// Damaged says whether another replica has lately reported damage.
+// Damaged says whether another replica has lately reported corruption.
 func (s *State) Damaged(replica, now uint64) bool {
 	return s.Unfit(replica, now) && s.reports[replica].health == Damaged
 }
@@ -130,8 +132,8 @@ func (s *State) LeaderChanged(term, leader uint64) {
 // Woke records the end of a sleep, in which the leader was silent on purpose.
 func (s *State) Woke(now uint64) { s.idleSince, s.silent = now, 0 }
 
-// NeedsTicks says whether a campaign, a transfer, a report or a sick leader keeps the replica from
-// sleeping.
+// NeedsTicks says whether a campaign, a transfer, a report or a degraded leader keeps the replica
+// from sleeping.
 func (s *State) NeedsTicks(now uint64) bool {
 	for _, r := range s.reports {
 		if r.until > now {

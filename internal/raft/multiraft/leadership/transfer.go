@@ -5,7 +5,7 @@ import "slices"
 // anyNode asks for the most advanced follower that can be reached.
 const anyNode int32 = -1
 
-// TransferAsked decides about a request to hand the leadership to the replica on a node.
+// TransferAsked decides about a request to transfer the leadership to the replica on a node.
 //
 // Without a successor AfterTick tries again for an election timeout. Once in each timeout raft
 // marks all followers as inactive until they answer again, and a node may have just started.
@@ -17,7 +17,7 @@ func (s *State) TransferAsked(o *Observation, node int32) Decision {
 	return d
 }
 
-// HealthChanged decides about a replica that has become fit or unfit.
+// HealthChanged decides about a replica that has become eligible or ineligible to lead.
 func (s *State) HealthChanged(o *Observation) Decision {
 	s.silent, s.yieldedAt = 0, 0
 	if o.Health != Fit && o.Leads {
@@ -26,7 +26,7 @@ func (s *State) HealthChanged(o *Observation) Decision {
 	return Decision{}
 }
 
-// handOver is AfterTick for a leader. A transfer that was asked for comes first.
+// transferLeadership is AfterTick for a leader. A transfer that was asked for comes first.
 func (s *State) handOver(o *Observation) (d Decision) {
 	if o.Now > s.yieldedAt+yieldInterval*s.election || s.sickLeader == 1 {
 		switch {
@@ -44,7 +44,7 @@ func (s *State) handOver(o *Observation) (d Decision) {
 	return d
 }
 
-// yield hands the leadership over if a fit follower keeps up. Otherwise the replica goes on
+// yield transfers the leadership if an eligible follower keeps up. Otherwise the replica goes on
 // leading, because a transfer that fails stops the group's writes for nothing.
 func (s *State) yield(o *Observation) Decision {
 	s.yieldedAt = o.Now
@@ -58,7 +58,7 @@ func (s *State) yield(o *Observation) Decision {
 }
 
 // transfer chooses the most advanced active voter on a node, and of equal ones the lowest id. An
-// unfit one is chosen only by its node, and by a leader that leaves the group.
+// ineligible one is chosen only by its node, and by a leader that leaves the group.
 func (s *State) transfer(o *Observation, node int32) (d Decision) {
 	var match uint64
 	for _, p := range o.Others {

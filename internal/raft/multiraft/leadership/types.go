@@ -20,7 +20,7 @@ const (
 	Alive                      // its pulses arrive
 )
 
-// Health says whether a replica is fit to lead.
+// Health says whether a replica is eligible to lead.
 type Health uint8
 
 const (
@@ -59,7 +59,7 @@ type Observation struct {
 	Term, Leader  uint64
 	Leads, Serves bool
 	Role          Role
-	Transferring  bool // the library hands the leadership over
+	Transferring  bool // the library transfers the leadership
 
 	Voters  []uint64 // the incoming voters if the configuration is joint
 	Joint   bool
@@ -91,7 +91,7 @@ func (o *Observation) StateOf(replica uint64) NodeState {
 	return o.Nodes[node]
 }
 
-// stays says whether a replica is a voter, also after a change of members that is under way.
+// stays says whether a replica is a voter, also after a membership change that is under way.
 func (o *Observation) stays(replica uint64) bool { return slices.Contains(o.Voters, replica) }
 
 // Action is a set of things to do, in the order of the constants.
@@ -102,14 +102,14 @@ const Nothing Action = 0
 
 const (
 	WakeLeader    Action = 1 << iota // ask the leader for a heartbeat, because it may be asleep
-	KeepFollowers                    // have raft count the voters on living nodes as active
+	KeepFollowers                    // have raft count the voters on live nodes as active
 	Tick                             // give raft the tick
 	ForgetLeader                     // have raft grant pre-votes again
 	Campaign                         // begin a pre-vote
 	Depose                           // begin an election in which followers vote although they hear their leader
-	Transfer                         // hand the leadership to Decision.To
+	Transfer                         // make Decision.To the leader
 	ReportUnfit                      // tell the leader that this replica should not lead
-	Sleep                            // tell the others on living nodes to sleep, and sleep
+	Sleep                            // tell the others on live nodes to sleep, and sleep
 )
 
 // Has says whether b is in the set.

@@ -18,14 +18,14 @@ import (
 // amazonWait bounds each request for keys.
 const amazonWait = 5 * time.Second
 
-// usesAmazon reports whether the properties name a class of Amazon's library aws-msk-iam-auth. That
-// can also wrap its login in OAUTHBEARER, but the brokers take AWS_MSK_IAM on the same port.
+// usesAmazon reports whether the properties name a class of Amazon's library aws-msk-iam-auth. That can also wrap its
+// credentials in OAUTHBEARER, but the brokers take AWS_MSK_IAM on the same port.
 func (p properties) usesAmazon() bool {
 	handler := p.get("sasl.login.callback.handler.class", "sasl.client.callback.handler.class")
 	return strings.HasPrefix(handler, "software.amazon.msk.")
 }
 
-// amazon logs in to Amazon MSK as an IAM identity. options are those of Amazon's IAMLoginModule.
+// amazon authenticates to Amazon MSK as an IAM identity. options are those of Amazon's IAMLoginModule.
 func (p properties) amazon(options map[string]string) sasl.Mechanism {
 	return aws.ManagedStreamingIAM(func(context.Context) (aws.Auth, error) {
 		transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}

@@ -1,5 +1,5 @@
-// Package dial connects to the source of a link, as the properties file of a Kafka client says. It
-// sends only requests that read.
+// Package dial connects and authenticates to the source cluster of a link. It is configured by a Kafka client
+// properties file, and sends only read-only requests.
 package dial
 
 import (
@@ -67,8 +67,8 @@ type Conn struct {
 	buf     []byte
 }
 
-// Open reads the file NAME.properties in dir, connects to a broker, and logs in. An empty address
-// stands for any bootstrap server. Errors show no secret.
+// Open reads the file NAME.properties in dir, connects to a broker, and authenticates. An empty address stands for any
+// bootstrap server. Errors show no secret.
 func Open(ctx context.Context, dir, name, addr string) (*Conn, error) {
 	if dir == "" {
 		return nil, fmt.Errorf("start each node with --links-dir, a directory that has %s.properties", name)
@@ -86,7 +86,7 @@ func Open(ctx context.Context, dir, name, addr string) (*Conn, error) {
 	return s.openAny(ctx)
 }
 
-// openAny tries the bootstrap servers in a random order. It gives up at once if a login is refused.
+// openAny tries the bootstrap servers in a random order. It gives up at once if authentication fails.
 func (s *settings) openAny(ctx context.Context) (*Conn, error) {
 	var failures []string
 	for i, at := range rand.Perm(len(s.servers)) {
@@ -123,7 +123,7 @@ func (s *settings) open(ctx context.Context, addr string) (*Conn, error) {
 	return c, nil
 }
 
-// begin does the TLS handshake, agrees on versions, and logs in.
+// begin does the TLS handshake, agrees on versions, and authenticates.
 func (c *Conn) begin(ctx context.Context, s *settings) error {
 	if s.tls != nil {
 		cfg := s.tls.Clone()
@@ -150,7 +150,7 @@ func (c *Conn) begin(ctx context.Context, s *settings) error {
 	return c.logIn(ctx, s.login)
 }
 
-var errLogin = errors.New("the source refuses the login")
+var errLogin = errors.New("the source rejected the authentication")
 
 func (c *Conn) logIn(ctx context.Context, m sasl.Mechanism) error {
 	resp, err := c.Ask(ctx, &kmsg.SASLHandshakeRequest{Mechanism: m.Name()})
@@ -200,7 +200,7 @@ func (c *Conn) setVersion(req kmsg.Request) error {
 	return nil
 }
 
-// send sends one request that has its version, and returns the answer.
+// send sends one request that has its version, and returns the response.
 func (c *Conn) send(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	conn := c.conn
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
@@ -216,7 +216,7 @@ func (c *Conn) send(ctx context.Context, req kmsg.Request) (kmsg.Response, error
 	case strings.Contains(err.Error(), "tls: bad certificate"):
 		return nil, fmt.Errorf("the source's broker %s: %w: name a client certificate that it trusts in ssl.keystore.location, "+
 			"as the only key of that store", c.addr, err)
-	case c.asked <= 2: // A broker that expects TLS or a login just hangs up.
+	case c.asked <= 2: // A broker that expects TLS or SASL just disconnects.
 		return nil, fmt.Errorf("the source's broker %s: %w: check the port and security.protocol", c.addr, err)
 	}
 	return nil, fmt.Errorf("the source's broker %s: %w", c.addr, err)
@@ -233,10 +233,10 @@ func (c *Conn) exchange(req kmsg.Request) (kmsg.Response, error) {
 	}
 	size := int(binary.BigEndian.Uint32(head[:])) - 4
 	if int32(binary.BigEndian.Uint32(head[4:])) != c.asked || size < 0 {
-		return nil, errors.New("its answer is not in Kafka's protocol")
+		return nil, errors.New("its response is not in Kafka's protocol")
 	}
 	if size > maxAnswer {
-		return nil, fmt.Errorf("its answer has %d bytes, and at most %d are taken", size, maxAnswer)
+		return nil, fmt.Errorf("its response has %d bytes, and the limit is %d", size, maxAnswer)
 	}
 	body := slices.Grow(c.buf[:0], size)[:size]
 	if cap(body) <= keptBuffer {

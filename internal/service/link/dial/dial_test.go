@@ -46,7 +46,8 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		jaas + `username="ann" password="a\\"b\\\\";`:                                                     `a"b\`,
 		jaas + "username=\"ann\" password=\"gr\xfcn\";":                                                   "grün",
 		"\ufeff" + strings.ReplaceAll(jaas+"\\\n username=\"ann\" \\\n\tpassword=\"x\";\n", "\n", "\r\n"): "x",
-		"# kcat\nmetadata.broker.list = SASL_SSL://a:1, [::1]:2,\nsecurity.protocol: sasl_ssl \nsasl.mechanisms=plain\nsasl.username=ann\nsasl.password=#x\nacks=all": "#x",
+		"# kcat\nmetadata.broker.list = SASL_SSL://a:1, [::1]:2,\nsecurity.protocol: sasl_ssl \n" +
+			"sasl.mechanisms=plain\nsasl.username=ann\nsasl.password=#x\nacks=all": "#x",
 	} {
 		if got, err := firstMessage(t, text); got != "\x00ann\x00"+password {
 			t.Errorf("%q logs in with %q: %v", text, got, err)
@@ -63,7 +64,7 @@ func TestMistakesAreNamedWithoutTheSecret(t *testing.T) {
 		head + "sasl.mechanism=GSSAPI":                  "must be PLAIN,",
 		head + "sasl.mechanism=OAUTHBEARER":             "token.endpoint.url",
 		head + "ssl.truststore.location=old.properties": "PEM, PKCS12 or JKS",
-		head + "ssl.truststore.location=.":              "no plain file",
+		head + "ssl.truststore.location=.":              "not a regular file",
 		head + "ssl.keystore.key=-----BEGIN ENCRYPTED PRIVATE KEY----- hunter2 -----END ENCRYPTED PRIVATE KEY-----": "decrypt it",
 		jaas + "\n username=\"ann\" password=\"hunter2\";":                                                          "backslash",
 		jaas + "username=“ann” password=“hunter2”;":                                                                 "needs username",
@@ -109,7 +110,8 @@ func TestClientCredentialsGiveAToken(t *testing.T) {
 		}
 	}))
 	defer provider.Close()
-	text := jaas + `clientId="ann" clientSecret="right" scope="kafka" extension_pool="p";` + "\nsasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url=" + provider.URL
+	text := jaas + `clientId="ann" clientSecret="right" scope="kafka" extension_pool="p";` +
+		"\nsasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url=" + provider.URL
 	if got, err := firstMessage(t, text); got != "n,,\x01auth=Bearer for-kafka\x01pool=p\x01\x01" {
 		t.Errorf("%q: %v", got, err)
 	}

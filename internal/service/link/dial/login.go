@@ -68,7 +68,7 @@ func (p properties) mechanism() (sasl.Mechanism, error) {
 	return m, nil
 }
 
-// bearer logs in with tokens for client credentials (KIP-768).
+// bearer authenticates with tokens for client credentials (KIP-768).
 func (p properties) bearer(options map[string]string) (sasl.Mechanism, error) {
 	const prefix = "sasl.oauthbearer."
 	endpoint := p.get(prefix + "token.endpoint.url")
@@ -105,7 +105,7 @@ func (p properties) bearer(options map[string]string) (sasl.Mechanism, error) {
 func fetchToken(ctx context.Context, endpoint, id, secret string, form url.Values) (string, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, strings.NewReader(form.Encode()))
 	if err != nil {
-		return "", errors.New("sasl.oauthbearer.token.endpoint.url is no URL")
+		return "", errors.New("sasl.oauthbearer.token.endpoint.url is not a valid URL")
 	}
 	req.Close = true
 	req.SetBasicAuth(id, secret)

@@ -6,16 +6,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The first versions in which these requests are about many groups, or tell their states. Kafka has
-// them all from 3.0 on.
+// These are the first request versions that support several groups at once, or that return group states. Kafka has them
+// all from 3.0 on.
 const (
 	manyCoordinators = 4 // KIP-699
 	manyOffsets      = 8 // KIP-709
 	listedStates     = 4 // KIP-518
 )
 
-// Ask implements link.Conn. It asks an older broker about groups in several requests, and joins the
-// answers. The error matches errors.ErrUnsupported if the broker lacks the request.
+// Ask implements link.Conn. It asks an older broker about groups in several requests, and joins the responses. The
+// error matches errors.ErrUnsupported if the broker lacks the request.
 func (c *Conn) Ask(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	if err := c.setVersion(req); err != nil {
 		return nil, err

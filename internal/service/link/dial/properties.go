@@ -22,13 +22,14 @@ type settings struct {
 	servers  []string
 	clientID string
 	tls      *tls.Config    // nil without TLS
-	login    sasl.Mechanism // nil without a login
+	login    sasl.Mechanism // nil without SASL
 }
 
-// properties is a client's file, with the names of Java or of librdkafka. Others are ignored.
+// properties is a client config file with the property names of the Java client or librdkafka. Unknown names are
+// ignored.
 type properties struct {
 	values map[string]string
-	dir    string // of relative paths
+	dir    string // the base of relative paths
 }
 
 // get returns the first of some properties that is set.
@@ -44,7 +45,7 @@ const maxFile = 4 << 20
 
 func readFile(path string) ([]byte, error) {
 	if info, err := os.Stat(path); err == nil && (!info.Mode().IsRegular() || info.Size() > maxFile) {
-		return nil, fmt.Errorf("%s is no plain file of at most 4 MiB", path)
+		return nil, fmt.Errorf("%s is not a regular file of at most 4 MiB", path)
 	}
 	return os.ReadFile(path)
 }
@@ -117,7 +118,7 @@ func (p properties) protocol() (string, error) {
 	protocol := strings.ToUpper(p.get("security.protocol"))
 	for name := range p.values {
 		if protocol == "" && (strings.HasPrefix(name, "sasl.") || strings.HasPrefix(name, "ssl.")) {
-			return "", errors.New("it has settings for TLS or a login, but security.protocol is missing")
+			return "", errors.New("it has TLS or SASL settings, but security.protocol is missing")
 		}
 	}
 	if !slices.Contains([]string{"", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, protocol) {
@@ -205,14 +206,14 @@ func (p properties) tlsConfig() (*tls.Config, error) {
 	}
 	how, set := p.values["ssl.endpoint.identification.algorithm"]
 	if set && (how == "" || strings.EqualFold(how, "none")) {
-		// As in Kafka, this turns off the check of the host's name, and not that of the issuer.
+		// As in Kafka, this disables hostname verification, but the certificate chain is still verified.
 		cfg.InsecureSkipVerify = true
 		cfg.VerifyConnection = func(s tls.ConnectionState) error { return verifyIssuer(s, cfg.RootCAs) }
 	}
 	return cfg, nil
 }
 
-// verifyIssuer checks that one of some roots has signed a broker's certificate. nil stands for the system's.
+// verifyIssuer checks that a broker's certificate chains to one of the root CAs. nil stands for the system's CAs.
 func verifyIssuer(s tls.ConnectionState, roots *x509.CertPool) error {
 	chain := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
 	for _, c := range s.PeerCertificates[1:] {

@@ -6,10 +6,10 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 )
 
-// This file offers the reading of Kafka's security properties to programs that stand in for Kafka's.
+// This file exports the parser of Kafka's security properties, for the programs that replace Kafka's.
 
-// Security returns the TLS settings and the login that a client's properties ask for, or nil for
-// either. The properties must have bootstrap.servers.
+// Security returns the TLS settings and the SASL mechanism that a client's properties ask for, or nil for either. The
+// properties must have bootstrap.servers.
 func Security(values map[string]string) (*tls.Config, sasl.Mechanism, error) {
 	s, err := properties{values: values}.settings()
 	if err != nil {

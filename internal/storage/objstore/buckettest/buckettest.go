@@ -1,5 +1,5 @@
-// Package buckettest starts object stores on the loopback interface. Each URL that it returns has
-// an endpoint and a file of keys, so nothing is sent elsewhere.
+// Package buckettest starts object storage emulators on the loopback interface. The URL parameters
+// that it returns always name an endpoint and a credentials file, so no request goes elsewhere.
 package buckettest
 
 import (
@@ -41,8 +41,9 @@ func S3(t testing.TB) (endpoint, keys string) {
 	return "endpoint=" + at.String(), Keys(t, "AWS_ACCESS_KEY_ID=key", "AWS_SECRET_ACCESS_KEY=secret")
 }
 
-// Google is S3 for the fake-gcs-server in CHRONIK_FAKE_GCS, which checks neither keys nor sums. It
-// takes uploads only at signed URLs, and its errors lack Google's codes. A proxy makes up for both.
+// Google is like S3, for the fake-gcs-server in CHRONIK_FAKE_GCS, which checks neither credentials
+// nor checksums. It takes uploads only at signed URLs, and its errors lack Google's codes. A proxy
+// makes up for both.
 func Google(t testing.TB) (endpoint, keys string) {
 	t.Helper()
 	at := serve(t, "CHRONIK_FAKE_GCS", nil, "-scheme", "http", "-host", "127.0.0.1", "-port", "PORT", "-public-host", "127.0.0.1",
@@ -62,10 +63,11 @@ func Google(t testing.TB) (endpoint, keys string) {
 	return "endpoint=" + proxy.URL, Keys(t, "AWS_ACCESS_KEY_ID=key", "AWS_SECRET_ACCESS_KEY=secret")
 }
 
-// Azure is S3 for the azurite-blob in CHRONIK_AZURITE.
+// Azure is like S3, for the azurite-blob in CHRONIK_AZURITE.
 func Azure(t testing.TB) (endpoint, keys string) {
 	t.Helper()
-	at := serve(t, "CHRONIK_AZURITE", []string{"AZURITE_ACCOUNTS=ours:c2VjcmV0"}, "--inMemoryPersistence", "--silent", "--blobHost", "127.0.0.1", "--blobPort", "PORT")
+	at := serve(t, "CHRONIK_AZURITE", []string{"AZURITE_ACCOUNTS=ours:c2VjcmV0"},
+		"--inMemoryPersistence", "--silent", "--blobHost", "127.0.0.1", "--blobPort", "PORT")
 	signature := hmac.New(sha256.New, []byte("secret"))
 	signature.Write([]byte("PUT" + strings.Repeat("\n", 12) + "x-ms-version:2021-08-06\n/ours/ours/tests\nrestype:container"))
 	create, _ := http.NewRequestWithContext(t.Context(), http.MethodPut, at.String()+"/ours/tests?restype=container", nil)

@@ -1,5 +1,6 @@
-// Package compact removes the records of a log that newer ones with the same key replace, by
-// Kafka's rules (LogCleaner, Cleaner). It decides which records stay. The files belong to a Log.
+// Package compact implements log compaction by Kafka's rules (LogCleaner, Cleaner): a record is
+// removed once a newer one has the same key. The package only decides which records stay. A Log
+// does the file I/O.
 //
 // A pass has two phases:
 //
@@ -17,7 +18,7 @@ package compact
 
 import "github.com/chronik-go/chronik/internal/storage/record"
 
-// Segment describes a sealed segment with the offsets [Base, End).
+// Segment describes a closed segment with the offsets [Base, End).
 type Segment struct {
 	Base, End int64
 	Size      int64 // bytes

@@ -17,7 +17,7 @@ const EntryBytes = 24
 // If two keys had the same hash, a record of one would be taken for an older record of the other,
 // and removed. By accident that happens with a probability of n²/2¹²⁹ for n keys (10⁻²⁰ for a
 // billion). An attacker can't cause it on purpose, as is possible with the MD5 that Kafka uses,
-// because the secret is not known outside the process. Only the place of an entry in the table
+// because the secret is not known outside the process. Only the position of an entry in the table
 // depends on the secret, so that simulations still repeat exactly.
 type OffsetMap struct {
 	maxEntries int
@@ -45,7 +45,7 @@ func NewOffsetMap(bytes int64) *OffsetMap {
 }
 
 // growth is the factor by which the table grows. It begins small, because most logs have far fewer
-// keys than records, and a small table stays in the processor's cache.
+// keys than records, and a small table stays in the CPU cache.
 const growth = 8
 
 // Reset empties the map. It then takes n keys, as far as the bound allows.
@@ -87,7 +87,7 @@ func (m *OffsetMap) Bytes() int64 { return int64(max(cap(m.entries), m.fullSize)
 // Len returns how many keys are in the map.
 func (m *OffsetMap) Len() int { return m.n }
 
-// Hash returns what stands for a key in this map.
+// Hash returns the hash under which this map stores a key.
 func (m *OffsetMap) Hash(key []byte) KeyHash {
 	m.buf = append(append(m.buf[:0], m.secret[:]...), key...)
 	sum := sha256.Sum256(m.buf)

@@ -207,8 +207,8 @@ func (c *Pass) mapBatch(h record.Header, b []byte) {
 	}
 }
 
-// putWaiting moves the waiting keys into the map. In a loop this short, the processor waits for
-// several of the table's cache misses at once.
+// putWaiting moves the waiting keys into the map. In a loop this short, the CPU waits for several
+// of the table's cache misses at once.
 func (c *Pass) putWaiting() {
 	for _, k := range c.waiting {
 		if !c.full && !c.options.Map.Put(k.hash, k.offset) {

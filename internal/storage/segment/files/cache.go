@@ -1,5 +1,5 @@
-// Package files keeps the files of all logs of a node, of which only so many are open at a time.
-// It knows nothing about their contents.
+// Package files caches the open file handles of all partition logs on a node, and limits how many
+// are open at a time. It knows nothing about the files' contents.
 package files
 
 import (
@@ -27,7 +27,7 @@ type Cache struct {
 	fs      vfs.FS
 	maxOpen int                                    // clean files are closed above this
 	take    func(path string, sent time.Time) bool // see SetReuse
-	room    func(bytes int64, canWait bool) error  // see SetRoom
+	room    func(bytes int64, canWait bool) error  // see SetCapacityCheck
 	spans   atomic.Int32                           // that were not released
 	hardMax int                                    // dirty files are closed, too, above this
 
@@ -49,14 +49,14 @@ func NewCache(fs vfs.FS, maxOpen int) *Cache {
 	return f
 }
 
-// SetRoom sets a function that is asked before bytes are written that no client waits for: copies
-// of segments, and batches fetched from another replica. They must not take the space that
+// SetCapacityCheck sets a function that is asked before bytes are written that no client waits for:
+// copies of segments, and batches fetched from another replica. They must not take the space that
 // committed records need. An error must match syscall.ENOSPC. canWait says that compaction asks,
-// which may leave more space to others. Call SetRoom before the first log is opened.
+// which may leave more space to others. Call SetCapacityCheck before the first log is opened.
 func (f *Cache) SetRoom(room func(bytes int64, canWait bool) error) { f.room = room }
 
-// HasRoom returns an error like that of a full disk if so many bytes must not be written to dir
-// now: see SetRoom.
+// CheckCapacity returns an error like that of a full disk if this many bytes must not be written to
+// dir now: see SetCapacityCheck.
 func (f *Cache) HasRoom(dir string, bytes int64, canWait bool) error {
 	if f.room == nil {
 		return nil
@@ -112,7 +112,7 @@ func (f *Cache) evictLocked() []victim {
 }
 
 // closeVictims closes files. The caller does not hold the lock. A dirty .log file is synced first,
-// because vfs does not promise that a later sync through another descriptor covers the bytes
+// because vfs does not guarantee that a later sync through another descriptor covers the bytes
 // written through this one, or reports that it failed. A caller that acquires the file meanwhile
 // waits, so that a Flush can't return before the bytes are on disk or the failure is known.
 func (f *Cache) closeVictims(victims []victim) {

@@ -8,8 +8,8 @@ import (
 )
 
 // DamageError says that bytes which were written to a file are wrong or missing. The log stays
-// readable where it is sound. The replica must not serve the damaged part, and has to fetch it from
-// another one.
+// readable where it is intact. The replica must not serve the corrupt part, and has to fetch it
+// from another one.
 type DamageError struct {
 	File   string
 	Offset int64 // bytes from the file's first
@@ -19,7 +19,7 @@ type DamageError struct {
 
 func (e *DamageError) Error() string { return "damaged: " + e.Detail() }
 
-// Detail says where the damage is, and what it is.
+// Detail says where the corruption is, and what it is.
 func (e *DamageError) Detail() string {
 	if e.Err != nil {
 		return fmt.Sprintf("%s at byte %d: %s: %v", e.File, e.Offset, e.Reason, e.Err)

@@ -41,7 +41,8 @@ type Slot struct {
 }
 
 // mustSync reports whether the file has to be synced before it is closed. That is so for a .log
-// file with bytes that are not on disk yet. A seal is written and synced through one descriptor.
+// file with bytes that are not on disk yet. A segment index is written and synced through one
+// descriptor.
 func (s *Slot) mustSync() bool { return strings.HasSuffix(s.ext, ".log") && s.dirty.Load() }
 
 // FS returns the file system of the file.
@@ -208,11 +209,11 @@ func (s *Slot) Write(create bool, b []byte, off int64) error {
 	return nil
 }
 
-// Truncate cuts the file to n bytes, if it is longer. No client was sent the bytes behind them.
+// Truncate cuts the file to n bytes, if it is longer. No client was sent the bytes after them.
 func (s *Slot) Truncate(n int64) error { return s.truncateWith(vfs.File.Truncate, n) }
 
 // TruncateAtStart is Truncate for a file of an earlier process. The kernel may still be sending the
-// bytes behind n to a slow client of that process.
+// bytes after n to a slow client of that process.
 func (s *Slot) TruncateAtStart(n int64) error { return s.truncateWith(vfs.TruncateSent, n) }
 
 func (s *Slot) truncateWith(cut func(vfs.File, int64) error, n int64) error {

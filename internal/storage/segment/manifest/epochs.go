@@ -51,7 +51,7 @@ func (e Epochs) At(offset int64) int32 {
 }
 
 // End answers OffsetForLeaderEpoch as Kafka does (KIP-101, KIP-279). It returns the largest epoch
-// that is not above the given one, and the offset behind its last record. An epoch before all known
+// that is not above the given one, and the offset after its last record. An epoch before all known
 // ones ends at the first offset. Without epochs, and for the epoch -1, both results are -1.
 func (e Epochs) End(epoch int32, logEnd int64) (int32, int64) {
 	if len(e) == 0 || epoch == -1 {

@@ -1,6 +1,7 @@
-// Package manifest describes the files of one replica. A manifest is no file itself: it is the
-// local part of the replica's checkpoint in the write-ahead log, whose checksums cover it. It is
-// never sent to another node. A file that it lists must exist, and any other file means nothing.
+// Package manifest lists the segment files of one replica. A manifest is not a file itself: it is
+// the node-local part of the replica's checkpoint in the write-ahead log, whose checksums cover it.
+// It is never sent to another node. Every file that it lists must exist, and unlisted files are not
+// part of the log.
 package manifest
 
 import (
@@ -31,22 +32,23 @@ type Row struct {
 	First   int64 // timestamp of the first batch, in ms since 1970; -1 if there is none
 	Written int64 // when the last batch was appended, in ms since 1970
 	Closed  bool  // it takes no more batches; only the last row may lack this
-	Shared  bool  // its file is an extent, and may have uncommitted bytes behind the segment
+	Shared  bool  // its file is an extent, and may have uncommitted bytes after the segment
 	Damaged bool  // a block has failed its check, or the file is missing or short
-	// Unsealed is set for a closed segment of an older release that has no seal yet.
+	// Unsealed is set for a closed segment of an older release that has no segment index yet.
 	Unsealed *Unsealed
 }
 
-// MayContinue reports whether the file may have the log's next batches behind the row's end. An
+// MayContinue reports whether the file may have the log's next batches after the row's end. An
 // upgrade closes the active segment, and marks it as shared.
 func (r *Row) MayContinue() bool { return !r.Closed || r.Unsealed != nil && r.Shared }
 
-// Unsealed says how far the State of a row without a seal holds. End.Time is an upper bound or
-// UnknownTime, Aborts is an upper bound, and WrongTimes says that the records must be read.
+// Unsealed describes how reliable the State of a row without a segment index is. End.Time is an
+// upper bound or UnknownTime, Aborts is an upper bound, and WrongTimes says that the records must
+// be read.
 type Unsealed struct {
 	Summed   bool // End.Sum and End.Pos are exact; otherwise only the latter is known, roughly
 	MayAbort bool // there may be abort markers, whatever Aborts says
-	// A gap in the offsets [LostFrom, LostTo) is damage, also in a compacted log.
+	// A gap in the offsets [LostFrom, LostTo) is corruption, also in a compacted log.
 	LostFrom, LostTo int64
 }
 
@@ -84,7 +86,7 @@ func (m *Manifest) End() int64 {
 func (m *Manifest) check() error {
 	switch c := m.Cleaning; {
 	case !m.Geometry.Valid():
-		return fmt.Errorf("seals can't have the sizes %+v", m.Geometry)
+		return fmt.Errorf("segment indexes can't have the sizes %+v", m.Geometry)
 	case min(m.Start, m.LastNumber, c.Holes, c.Horizon, c.Clean) < 0:
 		return errors.New("an offset or a number is negative")
 	case !m.Epochs.ascending():
@@ -99,7 +101,7 @@ func (m *Manifest) check() error {
 		case !r.Tail.Within(r.Start(), r.End) || int64(len(r.Tail.Blocks)+len(r.Tail.Aborts)) >= m.Geometry.PageEntries:
 			return fmt.Errorf("segment %d and its last page disagree", r.Base)
 		case r.Unsealed != nil && (!r.Closed || r.Tail.Number > 0):
-			return fmt.Errorf("segment %d has no seal, but is active or has pages", r.Base)
+			return fmt.Errorf("segment %d has no index, but is active or has pages", r.Base)
 		case i > 0 && (!m.Rows[i-1].Closed || m.Rows[i-1].End.Offset != r.Base):
 			return fmt.Errorf("segment %d does not follow the one before", r.Base)
 		}

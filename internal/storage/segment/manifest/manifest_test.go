@@ -13,7 +13,8 @@ import (
 
 func sample() *Manifest {
 	mark := func(n int64) seal.Mark { return seal.Mark{Pos: 2 * n, Offset: n, Time: n + 1, Sum: uint64(n)} }
-	tail := seal.Page{Number: 2, AbortsFrom: 21, From: mark(22), Blocks: []seal.Mark{mark(25)}, Aborts: []seal.Aborted{{ProducerID: 1, First: 2, Last: 23, Stable: 3}}}
+	tail := seal.Page{Number: 2, AbortsFrom: 21, From: mark(22), Blocks: []seal.Mark{mark(25)},
+		Aborts: []seal.Aborted{{ProducerID: 1, First: 2, Last: 23, Stable: 3}}}
 	return &Manifest{
 		Generation: 7, Geometry: seal.Standard, Start: 11, LastNumber: 3, Diverged: true, Cleaning: Cleaning{4, 5, 6, -1}, Epochs: Epochs{{1, 11}, {4, 20}},
 		Rows: []Row{

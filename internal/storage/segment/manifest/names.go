@@ -8,10 +8,10 @@ import (
 // The kinds of a segment's files.
 const (
 	Log  = ".log"  // the batches, in Kafka's format
-	Seal = ".seal" // the finished pages of the seal; a segment without any has no such file
+	Seal = ".seal" // the finished pages of the segment index; a segment without any has no such file
 )
 
-// Ext returns the part of a file's name behind the 20 digits of the base offset: ".log" for the
+// Ext returns the part of a file's name after the 20 digits of the base offset: ".log" for the
 // number 0, and ".7.log" for the number 7. Kafka's dump tool accepts both.
 func (r *Row) Ext(kind string) string {
 	if r.Number == 0 {

@@ -20,8 +20,8 @@ type File struct {
 	Path      string
 	Base, End int64 // a search accepts only the offsets [Base, End)
 	Number    int64 // see manifest.Row
-	// Row says how much of the file a checkpoint covers. It is nil without a checkpoint, and zero
-	// for a file that was begun behind it.
+	// Row says how much of the file a checkpoint covers. It is nil without a checkpoint, and zero for
+	// a file that was begun after it.
 	Row *manifest.Row
 	// Covered limits a scan to the bytes that Row covers.
 	Covered bool

@@ -1,6 +1,7 @@
-// Package salvage reads what is left of a segment's file, for the log commands. It needs no seal,
-// and searches for the next batch behind damage. A batch's CRC covers neither its offset nor its
-// partition, so the result is for a person to judge. A node never uses this package.
+// Package salvage recovers the readable batches of a segment file, for the chronik log commands. It
+// needs no segment index, and scans past corruption for the next batch. A batch's CRC covers
+// neither its offset nor its partition, so an operator must review the result. A node never uses
+// this package.
 package salvage
 
 import (
@@ -15,7 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/files"
 )
 
-// Found is a batch with a right CRC, or else damage.
+// Found is either a batch with a valid CRC or a corrupt range.
 type Found struct {
 	Pos    int64 // bytes before it
 	Header record.Header
@@ -23,11 +24,11 @@ type Found struct {
 	Damage *files.DamageError
 }
 
-// Scan visits the file's batches and damaged places in their order. Errors are those of visit and
+// Scan visits the file's batches and corrupt ranges in their order. Errors are those of visit and
 // of the file system. Sectors that the disk can't read count as zeros.
 //
-// A reused file has another partition's batches behind its own. So Scan searches neither behind the
-// bytes that a checkpoint covers, nor behind the zeros that end an extent in the last file.
+// A reused file has another partition's batches after its own. So Scan searches neither after the
+// bytes that a checkpoint covers, nor after the zeros that end an extent in the last file.
 func (f File) Scan(fsys vfs.FS, visit func(Found) error) error {
 	file, err := fsys.Open(f.Path)
 	if err != nil {
@@ -50,7 +51,7 @@ func (f File) Scan(fsys vfs.FS, visit func(Found) error) error {
 	case size < end.Pos:
 		s.damage(fmt.Sprintf("offsets %d to %d: file must have %d bytes", s.next, end.Offset-1, end.Pos))
 	case !s.damaged && s.sum != end.Sum && (f.Row.Unsealed == nil || f.Row.Unsealed.Summed):
-		s.damage("the batches before this byte do not have the checkpoint's sum, so their offsets or records may be wrong")
+		s.damage("the batches before this byte do not match the checkpoint's checksum, so their offsets or records may be wrong")
 	}
 	if f.Row.MayContinue() && !f.Covered {
 		s.size = size
@@ -66,7 +67,7 @@ type scanner struct {
 	err   error // ends the scan
 
 	pos, size int64  // the bytes between them are left
-	next      int64  // the offset behind the last batch
+	next      int64  // the offset after the last batch
 	sum       uint64 // total of record.Sum
 	damaged   bool
 
@@ -74,7 +75,7 @@ type scanner struct {
 	start  int64
 }
 
-// run reads up to size or, without search, up to the first damage.
+// run reads up to size or, without search, up to the first corruption.
 func (s *scanner) run(search bool) {
 	for s.err == nil && s.pos < s.size {
 		h, b, err := s.batch(s.pos)
@@ -93,7 +94,7 @@ func (s *scanner) run(search bool) {
 		case zeros && !search:
 			return
 		case zeros && s.pos > 0 && s.End == Unknown:
-			s.damage(fmt.Sprintf("zeros, as behind the last write before a crash: the last %d bytes are left out", s.size-s.pos))
+			s.damage(fmt.Sprintf("zeros, as after the last write before a crash: the last %d bytes are left out", s.size-s.pos))
 			return
 		}
 		if s.damage(err.Error()); !search {
@@ -114,8 +115,8 @@ func (s *scanner) damage(reason string) {
 	s.emit(Found{Pos: s.pos, Damage: &files.DamageError{File: s.Path, Offset: s.pos, Reason: reason}})
 }
 
-// search returns the place of the next batch behind a damaged one, or size. It first tries the end
-// that the damaged header states, because a record's value may itself be a batch.
+// search returns the position of the next batch after a corrupt one, or size. It first tries the
+// end that the corrupt header states, because a record's value may itself be a batch.
 func (s *scanner) search(bad record.Header) int64 {
 	if end := s.pos + int64(bad.Size()); end > s.pos && s.begins(end, bad.LastOffset()+2) {
 		return end
@@ -127,7 +128,7 @@ func (s *scanner) search(bad record.Header) int64 {
 	return pos
 }
 
-// begins reports whether a sound batch is at pos, whose base offset lies in [next, below).
+// begins reports whether an intact batch is at pos, whose base offset lies in [next, below).
 func (s *scanner) begins(pos, below int64) bool {
 	const magicAt, magic = 16, 2
 	b := s.read(pos, record.BatchOverhead)

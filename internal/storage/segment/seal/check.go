@@ -7,15 +7,15 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// ErrDamaged is matched by the errors for batches that differ from those that were sealed.
-var ErrDamaged = errors.New("the batches do not match their seal")
+// ErrDamaged is matched by the errors for batches that differ from those that were indexed.
+var ErrDamaged = errors.New("the batches do not match the segment index")
 
-var errSum = fmt.Errorf("%w: their sum differs", ErrDamaged)
+var errSum = fmt.Errorf("%w: their checksum differs", ErrDamaged)
 
-// Check returns nil if b has exactly the bytes that were sealed between two marks: batches fill it,
-// their CRCs match, their offsets ascend, and their sums add up. That covers every byte and its
-// place. The error matches ErrDamaged, and then no batch of b may be used. Check allocates nothing
-// unless it fails.
+// Check returns nil if b has exactly the bytes that were indexed between two marks: batches fill
+// it, their CRCs match, their offsets ascend, and their checksums add up. That covers every byte
+// and its position. The error matches ErrDamaged, and then no batch of b may be used. Check
+// allocates nothing unless it fails.
 func Check(b []byte, from, to Mark) error {
 	if int64(len(b)) != to.Pos-from.Pos {
 		return fmt.Errorf("%w: %d bytes of %d", ErrDamaged, len(b), to.Pos-from.Pos)

@@ -8,14 +8,14 @@ import (
 	"sort"
 )
 
-// ErrPage is matched by the errors for a page that is needed, and is damaged or can't be read. They
-// also match the error of the file, if there is one. The remedy is Rebuild.
-var ErrPage = errors.New("a page of the seal is unusable")
+// ErrPage is matched by the errors for a page that is needed, and is corrupt or can't be read. They
+// also match the error of the file, if there is one. Rebuild repairs the index.
+var ErrPage = errors.New("a page of the segment index is unusable")
 
 var errOutdated = fmt.Errorf("%w: it lacks entries", ErrPage)
 
-// Index answers lookups in one seal. An unusable page costs only its own entries. An Index is not
-// safe for concurrent use, but several may share their pages.
+// Index answers lookups in one segment index. An unusable page affects only its own entries. An
+// Index is not safe for concurrent use, but several may share their pages.
 type Index struct {
 	Geometry
 	State
@@ -24,8 +24,8 @@ type Index struct {
 	Hint   *Page       // the finished page of the last lookup, or nil; it is tried first
 }
 
-// Block returns the borders of the block with an offset, which must be one of the segment's. With
-// an error, which matches ErrPage, it returns the nearest borders that are known.
+// Block returns the boundaries of the block with an offset, which must be one of the segment's.
+// With an error, which matches ErrPage, it returns the nearest boundaries that are known.
 func (x *Index) Block(offset int64) (from, to Mark, err error) {
 	p, to, err := x.search(func(m Mark, _ int64) bool { return m.Offset <= offset })
 	i := sort.Search(len(p.Blocks), func(i int) bool { return p.Blocks[i].Offset > offset })
@@ -35,9 +35,9 @@ func (x *Index) Block(offset int64) (from, to Mark, err error) {
 	return p.border(i), to, err
 }
 
-// Before returns the last known border before which all records are older than the timestamp ts.
+// Before returns the last known boundary before which all records are older than the timestamp ts.
 func (x *Index) Before(ts int64) Mark {
-	p, _, _ := x.search(func(m Mark, _ int64) bool { return m.Time < ts }) // an earlier border is right too
+	p, _, _ := x.search(func(m Mark, _ int64) bool { return m.Time < ts }) // an earlier boundary is right too
 	return p.border(sort.Search(len(p.Blocks), func(i int) bool { return p.Blocks[i].Time >= ts }))
 }
 
@@ -49,9 +49,9 @@ func (x *Index) AbortedFrom(offset int64) ([]Aborted, error) {
 	return p.Aborts[sort.Search(len(p.Aborts), func(i int) bool { return p.Aborts[i].Last >= offset }):], err
 }
 
-// search returns the page that begins before a target and ends behind it. before says whether the
-// border between two pages lies before the target. If that page is unusable, search returns the
-// last usable one before it, and an error. bound is a mark behind the target.
+// search returns the page that begins before a target and ends after it. before says whether the
+// boundary between two pages lies before the target. If that page is unusable, search returns the
+// last usable one before it, and an error. bound is a mark after the target.
 func (x *Index) search(before func(from Mark, abortsFrom int64) bool) (p *Page, bound Mark, err error) {
 	begins := func(p *Page) bool { return before(p.From, p.AbortsFrom) }
 	passes := func(p *Page) bool { next := p.following(); return !begins(&next) }

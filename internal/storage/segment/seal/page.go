@@ -6,19 +6,19 @@ import (
 	"hash/crc32"
 )
 
-// Page is a part of a seal. It says where the earlier pages end, so it can be used without them. A
-// finished page never changes.
+// Page is a part of a segment index. It says where the earlier pages end, so it can be used without
+// them. A finished page never changes.
 type Page struct {
 	Number     int64     // counts from 0
 	From       Mark      // where its first block begins
-	AbortsFrom int64     // the offset behind the last abort marker of earlier pages, or 0
+	AbortsFrom int64     // the offset after the last abort marker of earlier pages, or 0
 	Blocks     []Mark    // the ends of blocks, ascending
 	Aborts     []Aborted // ascending by Last
 }
 
 func (p *Page) entries() int64 { return int64(len(p.Blocks) + len(p.Aborts)) }
 
-// border returns the mark behind the page's first n blocks.
+// border returns the mark after the page's first n blocks.
 func (p *Page) border(n int) Mark {
 	if n == 0 {
 		return p.From
@@ -105,7 +105,7 @@ func pageCRC(id uint64, number int64, page []byte) uint32 {
 	return crc32.Update(seed, castagnoli, page[4:])
 }
 
-// decodePage decodes PageBytes bytes as a page of the seal s.
+// decodePage decodes PageBytes bytes as a page of the segment index s.
 func decodePage(b []byte, s *State, number int64) (*Page, error) {
 	if be.Uint32(b) != pageCRC(s.ID, number, b) {
 		return nil, errors.New("its CRC does not match")

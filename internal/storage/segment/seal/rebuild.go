@@ -9,14 +9,15 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// Rebuild makes the finished pages of the seal s again from the segment's file. It reads the file
-// twice:
+// Rebuild makes the finished pages of the segment index s again from the segment's file. It reads
+// the file twice:
 //
-//  1. The headers must add up to the size and the sum in s. That proves the place, length, base
-//     offset and leader epoch of every batch, and so the borders and sums of all blocks.
+//  1. The headers must add up to the size and the checksum in s. That proves the position, length,
+//     base offset and leader epoch of every batch, and so the boundaries and checksums of all
+//     blocks.
 //  2. The batches give the timestamps and the aborted transactions. A batch with a wrong CRC gets
-//     the widest offsets and times that it can have had, and its block will fail Check. So it costs
-//     no other block, unless it was an abort marker.
+//     the widest offsets and times that it can have had, and its block will fail Check. So it
+//     affects no other block, unless it was an abort marker.
 //
 // The error matches ErrDamaged, or is that of the file. A short file gives io.EOF or
 // io.ErrUnexpectedEOF.
@@ -52,7 +53,7 @@ func Rebuild(g Geometry, s State, file io.ReaderAt) ([]*Page, error) {
 	}
 	b.Close()
 	switch {
-	case b.End.Sum != s.End.Sum: // the disk has answered differently the second time
+	case b.End.Sum != s.End.Sum: // the second read returned different bytes
 		return nil, errSum
 	case b.Aborts != s.Aborts || int64(len(b.Finished)) < s.Tail.Number:
 		return nil, fmt.Errorf("%w: %d of %d abort markers can be read", ErrDamaged, b.Aborts, s.Aborts)
@@ -60,7 +61,7 @@ func Rebuild(g Geometry, s State, file io.ReaderAt) ([]*Page, error) {
 	return b.Finished[:s.Tail.Number], nil
 }
 
-// checkHeaders is step 1 of Rebuild. It comes first, so that a damaged length allocates no memory.
+// checkHeaders is step 1 of Rebuild. It comes first, so that a corrupt length allocates no memory.
 func checkHeaders(r *bufio.Reader, end Mark) error {
 	var at Mark
 	for at.Pos < end.Pos {

@@ -1,9 +1,11 @@
-// Package seal indexes the batches of a segment, and checks them against sums that are kept outside
-// the segment's file.
+// Package seal implements the segment index, which identifiers and file names call a seal. It
+// locates the batches of a segment, and verifies them against checksums that are stored outside the
+// segment file.
 //
 // A block is a run of batches that ends with the first one to reach Geometry.BlockBytes. Blocks
-// cover a segment's offsets completely: a gap belongs to the block behind it. A seal lists the ends
-// of the blocks, and the aborted transactions whose markers lie in the segment. It has two parts:
+// cover a segment's offsets completely: a gap belongs to the block after it. A segment index lists
+// the ends of the blocks, and the aborted transactions whose markers lie in the segment. It has two
+// parts:
 //
 //   - The finished pages are in the file <base>.seal. That file is a cache: see Rebuild.
 //   - The State is in the replica's manifest, and is trusted. It has the unfinished page and the
@@ -14,7 +16,8 @@ package seal
 
 import "github.com/chronik-go/chronik/internal/storage/record"
 
-// Geometry has the sizes of a log's seals. They never change for a log. Tests make them small.
+// Geometry has the sizes of a log's segment indexes. They never change for a log. Tests make them
+// small.
 type Geometry struct {
 	BlockBytes  int64 // a block ends once it has this size
 	PageEntries int64 // blocks and aborted transactions in a full page
@@ -24,31 +27,33 @@ type Geometry struct {
 // without aborted transactions.
 var Standard = Geometry{BlockBytes: 32 << 10, PageEntries: 64}
 
-// Valid reports whether seals can have these sizes.
+// Valid reports whether segment indexes can have these sizes.
 func (g Geometry) Valid() bool {
 	return g.BlockBytes > 0 && g.PageEntries > 0 && g.PageEntries < 1<<16
 }
 
-// Mark is a place between two batches of a segment. Its fields are running totals, so Check can
-// judge the bytes between any two marks. The end of a block is a mark, and so is a reader's cursor.
+// Mark is a position between two batches of a segment. Its fields are running totals, so Check can
+// verify the bytes between any two marks. The end of a block is a mark, and so is a reader's
+// cursor.
 type Mark struct {
-	Pos    int64  // bytes before the place
+	Pos    int64  // bytes before the mark
 	Offset int64  // earlier batches end below this offset, and later ones begin at or above it
 	Time   int64  // no earlier record has a larger timestamp; in ms since 1970
 	Sum    uint64 // total of record.Sum over the earlier batches
 }
 
-// After returns the mark behind the batch that begins at m. newest is the largest timestamp of the
+// After returns the mark after the batch that begins at m. newest is the largest timestamp of the
 // batch's records, or a larger one.
 func (m Mark) After(h record.Header, newest int64) Mark {
 	return Mark{Pos: m.Pos + int64(h.Size()), Offset: h.LastOffset() + 1, Time: max(m.Time, newest), Sum: m.Sum + record.Sum(h)}
 }
 
-// State is the part of a seal that the manifest holds. A copy stays valid while a Builder goes on.
+// State is the part of a segment index that the manifest holds. A copy stays valid while a Builder
+// goes on.
 type State struct {
 	ID     uint64 // random; it tells this segment's pages from those of any other
 	Base   int64  // the segment has the offsets [Base, End.Offset)
-	End    Mark   // the segment's size, end offset, largest timestamp and sum
+	End    Mark   // the segment's size, end offset, largest timestamp and checksum
 	Aborts int64  // aborted transactions in all pages
 	Tail   Page   // the unfinished page; its Number counts the finished ones
 	// WrongTimes says that some header does not state the largest timestamp of its records.
@@ -65,7 +70,7 @@ func Empty(id uint64, base int64) State {
 // Start returns the mark before the segment's first batch.
 func (s *State) Start() Mark { return Mark{Offset: s.Base, Time: record.NoTimestamp} }
 
-// Newest returns the largest timestamp in a sound batch of the segment.
+// Newest returns the largest timestamp in an intact batch of the segment.
 func (s *State) Newest(h record.Header, batch []byte) int64 {
 	if !s.WrongTimes {
 		return h.MaxTimestamp
@@ -74,14 +79,15 @@ func (s *State) Newest(h record.Header, batch []byte) int64 {
 	return newest
 }
 
-// Builder extends a seal. Equal batches give equal pages, in any number of sittings.
+// Builder extends a segment index. The same batches always give the same pages, however many
+// Builders add them in turn.
 type Builder struct {
 	Geometry
 	State
 	Finished []*Page // by this builder; the caller stores them
 }
 
-// Add adds the next batch, which must be sound. newest is the largest timestamp of its records.
+// Add adds the next batch, which must be intact. newest is the largest timestamp of its records.
 func (b *Builder) Add(h record.Header, batch []byte, newest int64) {
 	if x, ok, _ := AbortedBy(h, batch); ok { // a marker that can't be read is never committed
 		b.Tail.Aborts = append(b.Tail.Aborts, x)
@@ -100,7 +106,7 @@ func (b *Builder) AddDamaged(pos, offset, newest int64) {
 	b.endBlockAt(1)
 }
 
-// reach moves the end behind one more batch.
+// reach moves the end after one more batch.
 func (b *Builder) reach(end Mark) {
 	b.End = end
 	b.endBlockAt(b.BlockBytes)

@@ -56,8 +56,8 @@ func RecordsTime(h record.Header, b []byte) (maxTs int64, err error) {
 	return maxTs, err
 }
 
-// Newest returns the largest timestamp of a sound batch. doubtful says that its leader may not have
-// compared the header with the records. The error is that of RecordsTime: the timestamp counts
+// Newest returns the largest timestamp of an intact batch. doubtful says that its leader may not
+// have compared the header with the records. The error is that of RecordsTime: the timestamp counts
 // nevertheless.
 func Newest(h record.Header, batch []byte, doubtful bool) (int64, error) {
 	uncheckedBelow := int64(0)

@@ -24,7 +24,7 @@ func (d *directory) readEpochs(rows []manifest.Row) manifest.Epochs {
 	} else if len(flushed) > 0 && confirmed(flushed) { // a later flush has added epochs
 		found, from = flushed, d.point.end
 	}
-	agree := from > 0 || d.point.epochSum < 0 // or the sum has refuted the file
+	agree := from > 0 || d.point.epochSum < 0 // otherwise the checksum has shown the file to be wrong
 	for _, r := range rows {
 		if r.End.Offset <= from {
 			continue

@@ -17,13 +17,13 @@ const (
 	cleanFile   = "cleaner-checkpoint"
 	epochFile   = "leader-epoch-checkpoint"
 	markFile    = "damage.mark"
-	// nextSummaries takes the place of summaryFile exactly if a replacement counts.
+	// nextSummaries replaces summaryFile if, and only if, a segment replacement has taken effect.
 	nextSummaries = summaryFile + ".next.tmp"
 
 	indexExt = ".index"
 	timeExt  = ".timeindex"
 	txnExt   = ".txnindex"
-	// A file <base>-<end>.swap counts in the place of the segments in that range.
+	// A file <base>-<end>.swap supersedes the segments in that range.
 	swapExt = ".swap"
 	// So does <base>-<end>.repaired, together with the .log.tmp files in its range.
 	repairedExt = ".repaired"
@@ -77,15 +77,15 @@ func Logs(names []string) (logs []string) {
 
 // listing is a directory as it will be once its replacements are complete.
 type listing struct {
-	present map[string]string // for each name then, the file's name before
-	steps   []step            // that lead there
+	present map[string]string // maps each file's final name to its current name
+	steps   []step            // the operations that complete the replacements
 	notes   []string
 }
 
 // step renames a file, removes it if to is empty, or syncs the directory if both names are.
 type step struct{ from, to string }
 
-// replacement is a file that counts for the offsets [base, end).
+// replacement is a file that supersedes the segments with the offsets [base, end).
 type replacement struct {
 	name      string
 	base, end int64

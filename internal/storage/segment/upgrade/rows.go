@@ -19,7 +19,7 @@ const (
 )
 
 // rows covers the checkpoint's offsets. A file reaches to the next one, unless its summary ends
-// earlier. Offsets without a file get rows too, which segment.Open finds damaged.
+// earlier. Offsets without a file get rows too, which segment.Open finds corrupt.
 func (d *directory) rows() (rows []manifest.Row) {
 	if d.start >= d.end {
 		return nil
@@ -71,8 +71,8 @@ func (d *directory) row(base, next int64) manifest.Row {
 	return r
 }
 
-// findEnd finds the checkpoint's end in the last file. Behind it there may be uncommitted batches,
-// or another topic's if the file was reused. If damage hides the end, nothing is cut off.
+// findEnd finds the checkpoint's end in the last file. After it there may be uncommitted batches,
+// or another topic's if the file was reused. If corruption hides the end, nothing is cut off.
 func (d *directory) findEnd(r *manifest.Row) {
 	if p := d.point; p.base == r.Base && p.end >= d.end {
 		r.End.Pos = min(r.End.Pos, p.bytes)
@@ -123,8 +123,8 @@ func (d *directory) headers(w *window, pos, next int64) iter.Seq2[int64, record.
 	}
 }
 
-// estimate adds what spares lookups the wait for a seal: the largest timestamp, and whether there
-// are abort markers.
+// estimate fills in the largest timestamp and whether there are abort markers, so that lookups need
+// not wait for the segment index.
 func (d *directory) estimate(r *manifest.Row) {
 	p, end := d.point, r.End.Offset
 	indexed := end <= p.base && (end < d.end || end == p.base) // its indexes are complete and durable

@@ -32,12 +32,12 @@ func checkedText(b []byte) []byte {
 type summary struct {
 	base, end int64
 	bytes     int64
-	batches   int64 // -1 if there is no sum; then the file had at least so many bytes
+	batches   int64 // -1 if there is no checksum; then the file had at least so many bytes
 	sum       uint64
 }
 
-// point is recovery-point. Each flush wrote it, mostly without a sync. So after a crash it may be
-// older or newer than the checkpoint.
+// point is the content of the file recovery-point. Each flush wrote it, mostly without a sync. So
+// after a crash it may be older or newer than the checkpoint.
 type point struct {
 	known      bool
 	summary          // of the flushed part of the active segment
@@ -62,11 +62,12 @@ func decodePoint(b []byte) point {
 	return p
 }
 
-// summaries is segment-summaries, in which release 0.3.0 describes its closed segments.
+// summaries is the content of the file segment-summaries, in which release 0.3.0 describes its
+// closed segments.
 type summaries struct {
 	list  []summary // ascending
 	holes int64     // a copy of manifest.Cleaning.Holes
-	whole bool      // there are entries, and all are sound
+	whole bool      // there are entries, and all are intact
 }
 
 // decodeSummaries decodes entries with the five fields of a summary and a CRC-32C. An entry
@@ -127,8 +128,8 @@ type marked struct {
 	Byte     int64
 }
 
-// applyMark flags the rows with known damage, or all if the mark can't be read. A Survey finds the
-// damage again, except for batches whose loss looks like a gap of compaction.
+// applyMark flags the rows with known corruption, or all if the mark can't be read. A Survey finds
+// the corruption again, except for batches whose loss looks like a gap of compaction.
 func (d *directory) applyMark(m *manifest.Manifest) {
 	if !d.has(markFile) {
 		return

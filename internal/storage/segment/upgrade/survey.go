@@ -8,23 +8,26 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/seal"
 )
 
-// Survey builds the first seal of an older release's file. It is not safe for concurrent use.
+// Survey builds the first segment index of an older release's file. It is not safe for concurrent
+// use.
 //
-// The older releases served the rest of a damaged file, and an only replica must not lose that by
-// an upgrade. So bytes that fail become a block of their own, which never passes its check:
+// The older releases served the rest of a corrupt file, and a partition's only replica must not
+// lose that by an upgrade. So bytes that fail become a block of their own, which never passes its
+// check:
 //
 //  1. A batch must have its CRC and its known leader epoch, and continue the offsets.
-//  2. Behind a fault, the survey goes on with the next such batch whose successor confirms its
+//  2. After a fault, the survey goes on with the next such batch whose successor confirms its
 //     offsets.
-//  3. If the row's sum differs, nothing proves that the other batches are this partition's. Then
-//     the whole file is damaged, unless a fault explains the sum and there is no other replica.
+//  3. If the row's checksum differs, nothing proves that the other batches are this partition's.
+//     Then the whole file is corrupt, unless a fault explains the checksum and there is no other
+//     replica.
 //  4. In that case any gap of a compacted file may be a changed offset. The file is read again, and
 //     gaps count as faults.
 type Survey struct {
 	log manifest.Manifest // without Rows
 	row manifest.Row
 	w   window
-	// lenient says that batches count although the sum differs: see step 3.
+	// lenient says that batches count although the checksum differs: see step 3.
 	lenient bool
 	pass
 }
@@ -33,17 +36,17 @@ type Survey struct {
 type pass struct {
 	Result
 	holes    int64  // gaps are allowed below this offset
-	pos      int64  // lies behind the seal's end after a fault
-	sum      uint64 // of the headers, also those of damaged batches
+	pos      int64  // lies after the end of the segment index after a fault
+	sum      uint64 // of the headers, also those of corrupt batches
 	disorder bool   // an intact batch lay below the one before
-	dataEnd  int64  // the offset behind the failed batch, if that is certainly no marker
+	dataEnd  int64  // the offset after the failed batch, if that is certainly no marker
 }
 
 // Result is the outcome of a Survey.
 type Result struct {
 	seal.Builder
 	First  int64 // see manifest.Row
-	Faults Range // from the first damaged block to the last
+	Faults Range // from the first corrupt block to the last
 	Blind  Range // the same for the blocks that may have held an abort marker
 }
 
@@ -74,7 +77,7 @@ func (s *Survey) begin(holes int64) {
 }
 
 // Step reads about most bytes, and returns how many. The last step has a result. Errors are those
-// of the file that are no damage, and end the survey.
+// of the file that do not indicate corruption, and end the survey.
 func (s *Survey) Step(most int64) (read int64, result *Result, err error) {
 	before := s.w.read
 	for result == nil && s.w.err == nil && s.w.read-before <= most {
@@ -85,7 +88,7 @@ func (s *Survey) Step(most int64) (read int64, result *Result, err error) {
 	return s.w.read - before, result, s.w.err
 }
 
-// advance takes a batch, or moves on within damage. It returns false at the segment's end.
+// advance takes a batch, or moves on within corruption. It returns false at the segment's end.
 func (s *Survey) advance() bool {
 	if s.pos >= s.w.size || s.End.Offset >= s.row.End.Offset {
 		return false
@@ -111,7 +114,7 @@ func (s *Survey) advance() bool {
 	return true
 }
 
-// batchAt returns the batch at pos if it can be the next sound one, or nil.
+// batchAt returns the batch at pos if it can be the next intact one, or nil.
 func (s *Survey) batchAt(pos int64) (h record.Header, batch []byte) {
 	h, ok := s.w.header(pos)
 	if !ok || h.BaseOffset < s.End.Offset || h.LastOffset() >= s.row.End.Offset {
@@ -146,8 +149,8 @@ func (s *Survey) confirmed(pos int64, h record.Header) bool {
 // maxMarker is above the size of every transaction marker.
 const maxMarker = 256
 
-// stepOver leaves the batch that has failed: by its length if that leads to a sound batch, so that
-// its records are not searched, and else by one byte.
+// stepOver leaves the batch that has failed: by its length if that leads to an intact batch, so
+// that its records are not searched, and else by one byte.
 func (s *Survey) stepOver() {
 	h, ok := s.w.header(s.pos)
 	behind := s.pos + int64(h.Size())
@@ -164,7 +167,7 @@ func (s *Survey) stepOver() {
 	}
 }
 
-// skip makes a damaged block that ends at pos and at an offset. It gets the latest time that its
+// skip makes a corrupt block that ends at pos and at an offset. It gets the latest time that its
 // records can have had, so that neither lookups nor retention pass over it.
 func (s *Survey) skip(offset int64) {
 	newest := s.row.End.Time

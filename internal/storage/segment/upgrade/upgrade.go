@@ -1,16 +1,17 @@
-// Package upgrade takes over the directories of releases 0.1.0 to 0.3.0, whose checkpoints have no
-// manifest. No other package knows their side files. The .log files stay as they are.
+// Package upgrade migrates the partition directories of releases 0.1.0 to 0.3.0, whose checkpoints
+// have no manifest. No other package knows their side files: the indexes and state files beside the
+// .log files. The .log files stay as they are.
 //
 //  1. Generation finds the directory that belongs to the checkpoint.
 //  2. Read makes a manifest from its names and side files. It ends at the checkpoint's end, and its
-//     rows are closed and have no seals.
+//     rows are closed and have no segment indexes.
 //  3. Plan.Complete finishes the replacements of segments that a crash has interrupted.
-//  4. Package segment opens the log, and builds each seal with a Survey.
+//  4. Package segment opens the log, and builds each segment index with a Survey.
 //  5. It deletes the side files (IsSideFile) once a manifest is durable.
 //
 // Until then every start repeats these steps. Read's result does not depend on anything that an
-// open log changes meanwhile: seals, numbered files, and whatever lies outside the checkpoint's
-// offsets.
+// open log changes meanwhile: segment indexes, numbered files, and whatever lies outside the
+// checkpoint's offsets.
 package upgrade
 
 import (
@@ -27,7 +28,7 @@ import (
 // Plan describes an older release's directory.
 type Plan struct {
 	Manifest *manifest.Manifest
-	Renames  map[string]string // the present names of files that the manifest calls otherwise
+	Renames  map[string]string // the current names of files that the manifest lists under other names
 	Notes    []string          // what the next start completes or removes
 
 	dir        *directory
@@ -47,9 +48,10 @@ type directory struct {
 	cleaning  manifest.Cleaning
 }
 
-// Read plans the upgrade of a generation's directory, whose checkpoint has the offsets
-// [start, end). It changes nothing. It reads batches only where a crash or damage has left the side
-// files without the log's end or its leader epochs. Damage is no error. Errors are *files.IOError.
+// Read plans the upgrade of a generation's directory, whose checkpoint has the offsets [start,
+// end). It changes nothing. It reads batches only where a crash or corruption has left the side
+// files without the log's end or its leader epochs. Corruption is not an error. Errors are
+// *files.IOError.
 func Read(fsys vfs.FS, dir string, generation uint64, start, end int64) (*Plan, error) {
 	names, err := fsys.List(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

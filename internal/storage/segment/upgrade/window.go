@@ -18,24 +18,24 @@ import (
 const (
 	windowBytes = 256 << 10
 	pageBytes   = 4 << 10
-	// largeBatch is the size above which a length must be proved before it gets memory.
+	// largeBatch is the size above which a batch's CRC is verified before memory is allocated for it.
 	largeBatch = 4 << 20
 
-	magicAt = 16 // the place of a batch's version
+	magicAt = 16 // the position of a batch's magic byte
 	crcFrom = 21 // the first byte that its CRC covers
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // window reads a file through a buffer. Bytes that the disk has lost read as zeros, so that they
-// fail their checks like any other damage.
+// fail their checks like any other corruption.
 type window struct {
 	file io.ReaderAt
 	size int64
 	pos  int64 // of buf
 	buf  []byte
 	read int64 // bytes so far
-	err  error // the first failure that is no damage; results mean nothing after it
+	err  error // the first error other than corruption; results are invalid after it
 }
 
 func isLoss(err error) bool {

@@ -74,7 +74,7 @@ async function live() {
       since = new Date();
       tell("");
     } catch (e) {
-      tell((e.refusal || "The node does not answer.") + " This is as of " + since.toLocaleTimeString() + ".");
+      tell((e.refusal || "The node is not responding.") + " This is as of " + since.toLocaleTimeString() + ".");
       wait = 3;
     }
   }

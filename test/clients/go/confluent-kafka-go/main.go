@@ -142,7 +142,10 @@ type consumer struct {
 }
 
 func (d *driver) consumer(group, topic, isolation string) (*consumer, error) {
-	cfg := d.config(kafka.ConfigMap{"group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": false, "session.timeout.ms": 10000, "fetch.message.max.bytes": 4 << 20})
+	cfg := d.config(kafka.ConfigMap{
+		"group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": false, "session.timeout.ms": 10000,
+		"fetch.message.max.bytes": 4 << 20,
+	})
 	if isolation != "" {
 		cfg["isolation.level"] = isolation
 	}

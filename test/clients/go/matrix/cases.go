@@ -29,7 +29,8 @@ func (s *suite) cases() []namedCase {
 		cases = append(cases, namedCase{"produce-" + codec, func(ctx context.Context) (string, error) { return "", s.produce(ctx, codec) }})
 	}
 	return append(cases, namedCase{"group", s.group}, namedCase{"commit", s.commit}, namedCase{"seek-time", s.seekTime}, namedCase{"gaps", s.gaps},
-		namedCase{"list-offsets", s.listOffsets}, namedCase{"admin", s.admin}, namedCase{"large", s.large}, namedCase{"defaults", s.defaults}, namedCase{"records", s.records}, namedCase{"transactions", s.transactions},
+		namedCase{"list-offsets", s.listOffsets}, namedCase{"admin", s.admin}, namedCase{"large", s.large},
+		namedCase{"defaults", s.defaults}, namedCase{"records", s.records}, namedCase{"transactions", s.transactions},
 		namedCase{"wrong-password", s.wrongPassword}, namedCase{"foreign-authority", s.foreignAuthority}, namedCase{"session", s.session})
 }
 
