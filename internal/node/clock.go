@@ -45,7 +45,7 @@ func (n *Node) Clock() clock.Clock {
 }
 
 // credentialTime returns the time against which certificates and tokens are checked.
-func (n *Node) credentialTime() time.Time { return clock.Earliest(n.Clock()) }
+func (n *Node) credentialTime() time.Time { return clock.Likely(n.Clock()) }
 
 // soleVoter implements timesync.Config.SoleVoter.
 func (c *Core) soleVoter(ctx context.Context) bool {

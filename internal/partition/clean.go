@@ -3,6 +3,7 @@ package partition
 import (
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -100,6 +101,7 @@ func (p *Partition) Clean(keys *compact.OffsetMap, now time.Time) (*Clean, error
 	}
 	c.job = c.gen.Clean(compact.Options{
 		Limit: p.tier.Settled(), MinLag: cfg.Compaction.MinLag, Now: now, DeleteRetention: cfg.Compaction.DeleteRetention,
+		Uncertainty:    clock.ExpiryLag(p.m.cfg.Clock),
 		KeepTombstones: p.prover.Cleaned.ByAll(), Map: keys, MaxInflated: record.MaxInflated,
 		KeepBatch: p.upkeep.lastOfProducer,
 	})

@@ -14,6 +14,9 @@ type Wall interface {
 	// Earliest returns the time against which stored deadlines are checked. It equals Now unless the
 	// time is uncertain.
 	Earliest() time.Time
+	// Likely returns the time against which tokens and certificates are checked. They have a start and an
+	// end, so neither bound is safe. It equals Now unless the time is uncertain.
+	Likely() time.Time
 	// Expiry returns the time by which data is deleted for its age. It equals Earliest unless
 	// deletion is postponed.
 	Expiry() time.Time
@@ -68,6 +71,20 @@ func Earliest(c Clock) time.Time {
 func Expiry(c Clock) time.Time {
 	if w, ok := c.(Wall); ok {
 		return w.Expiry()
+	}
+	return c.Now()
+}
+
+// ExpiryLag returns how far Expiry is behind the current time.
+func ExpiryLag(c Clock) time.Duration {
+	now := c.Now().Round(0) // Round drops the monotonic reading, which both share.
+	return max(now.Sub(Expiry(c)), 0)
+}
+
+// Likely returns Wall.Likely, or the current time if c is no Wall.
+func Likely(c Clock) time.Time {
+	if w, ok := c.(Wall); ok {
+		return w.Likely()
 	}
 	return c.Now()
 }

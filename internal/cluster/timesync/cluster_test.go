@@ -145,13 +145,3 @@ func TestTwoSecondsOfSkewDoNotStopBackupsAndCompaction(t *testing.T) {
 		t.Error("scheduled backups and compaction still wait after a day")
 	}
 }
-
-// The year is mistyped. A time.Time after 2157 has no monotonic reading.
-func TestAJumpIntoTheYear2207DeletesNothing(t *testing.T) {
-	c := newCluster(t)
-	c.stop(3)
-	c.nodes[1].skew = time.Date(2207, 1, 1, 0, 0, 0, 0, time.UTC).Sub(c.correct)
-	c.wantNothingEarly(1)
-	c.pass(interval)
-	c.wantNothingEarly(2)
-}

@@ -6,8 +6,8 @@
 //
 // Trusted time advances with the machine's monotonic clock, so a jump of the wall clock does not
 // move it. Only a comparison with the peers' clocks does (vote.go). A node opens no partition before
-// its first comparison. If a node starts beside a single peer that has no trusted time either, and
-// their clocks differ, either of them may be right. The time is then an interval, as in Spanner's
+// its first comparison. If two nodes disagree, no third responds, and neither has seen its clock
+// jump, either of them may be right. The time is then an interval, as in Spanner's
 // TrueTime (Corbett et al., OSDI 2012): timestamps take its end, and deadlines its start.
 //
 // A cluster of one or two nodes can't outvote a clock, so its nodes follow their own. After a large

@@ -19,8 +19,10 @@ const (
 	interval      = 5 * time.Second
 	retryInterval = time.Second
 	startInterval = 50 * time.Millisecond
-	// tieWait is how long a starting node waits for a third clock if two differ.
+	// tieWait is how long a starting node waits for a further clock that it can do without.
 	tieWait = 2 * time.Second
+	// aloneWait is how long a sole voter waits for its peers before it deletes by its own clock.
+	aloneWait = 30 * time.Second
 	// votingNodes is the size from which a cluster can outvote a clock.
 	votingNodes = 3
 )
@@ -96,10 +98,10 @@ func (m *Monitor) Registered() {
 // Wake asks for a comparison, for example because a peer has connected. It does not block.
 func (m *Monitor) Wake() { signal(m.source.wake) }
 
-// Settled reports whether the time is certain, and deletion is not postponed. Work that both stamps
+// Settled reports whether the time is known to within MaxSkew, and deletion is not postponed. Work that both stamps
 // and deletes waits for that.
 func (m *Monitor) Settled() bool {
-	return m.source.offset(m.source.Now())-m.source.offset(m.source.Expiry()) <= tolerance
+	return clock.ExpiryLag(m.trusted) <= MaxSkew
 }
 
 // Run compares the clocks and saves the time, until ctx ends.
@@ -120,7 +122,7 @@ func (m *Monitor) pause() time.Duration {
 	switch st := m.source.state.Load(); {
 	case st.mode == starting:
 		return startInterval
-	case (st.machine-st.earliest).Abs() > tolerance || !m.Settled():
+	case (st.machine-st.earliest).Abs() > tolerance || st.earliest != st.latest || !m.Settled():
 		return retryInterval
 	}
 	return interval
@@ -146,8 +148,10 @@ func (m *Monitor) compare(ctx context.Context) {
 	case len(samples) > 0:
 		m.count(nodes, samples, true)
 	case !registered || m.source.state.Load().confirmed:
-	case slices.ContainsFunc(peers, m.cannotReport) || m.cfg.SoleVoter(ctx):
+	case slices.ContainsFunc(peers, m.cannotReport):
 		m.followMachine()
+	case m.cfg.SoleVoter(ctx):
+		m.continueAlone()
 	}
 	st := *m.source.state.Load()
 	st.machine = m.source.offset(m.cfg.Machine.Now())
@@ -162,7 +166,7 @@ func (m *Monitor) count(nodes int, samples []sample, complete bool) {
 	machine := m.source.offset(now)
 	st := *m.source.state.Load()
 	result := vote(ballot{nodes: nodes, current: st.estimate, machine: machine, floor: m.floor, peers: samples})
-	if !complete && (!result.confirmed || st.confirmed && result.latest != machine) {
+	if !complete && (!result.certain() || st.confirmed && result.likely != machine) {
 		return
 	}
 	st.mode = voting
@@ -170,12 +174,22 @@ func (m *Monitor) count(nodes int, samples []sample, complete bool) {
 	st.expiry = expiry{offset: result.earliest, seen: result.earliest}
 	m.publish(&st)
 	switch {
-	case result.confirmed:
+	case result.certain():
 		m.tiedSince = time.Time{}
 		m.setReady()
 	case m.tiedSince.IsZero():
 		m.tiedSince = now
 	case now.Sub(m.tiedSince) >= tieWait:
+		m.setReady()
+	}
+}
+
+// continueAlone lets a sole voter do without its peers, once they have had time to connect.
+func (m *Monitor) continueAlone() {
+	switch waited := m.cfg.Machine.Now().Sub(m.source.started); {
+	case waited >= aloneWait:
+		m.followMachine()
+	case waited >= tieWait:
 		m.setReady()
 	}
 }
@@ -186,7 +200,7 @@ func (m *Monitor) followMachine() {
 	machine := m.source.offset(now)
 	st := *m.source.state.Load()
 	st.mode = following
-	st.estimate = estimate{earliest: machine, latest: machine}
+	st.estimate = exactly(machine)
 	st.expiry = st.expiry.follow(machine, now, m.cfg.Delay())
 	m.publish(&st)
 	m.tiedSince = time.Time{}

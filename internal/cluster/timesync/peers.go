@@ -23,22 +23,26 @@ type Peers interface {
 	PeerVersion(node int32) uint32
 }
 
-// report is the response to rpc.MethodTime. It is encoded as four varints, with times in
+// report is the response to rpc.MethodTime. It is encoded as five varints, with times in
 // milliseconds. Releases up to 0.5.0 send and read only the first.
 type report struct {
-	time      time.Time     // the trusted time if that is confirmed, and otherwise the machine's
-	confirmed bool          // encoded as 0 or 1
+	time      time.Time // the trusted time if that is confirmed, and otherwise the machine's
+	confirmed bool      // see estimate
+	disputed  bool
 	skew      time.Duration // how far the machine's clock is ahead of time
 	postponed time.Duration // how much longer the node postpones deletion
 }
 
 func (r report) encode() []byte {
-	var confirmed int64
-	if r.confirmed {
-		confirmed = 1
+	flag := func(set bool) int64 {
+		if set {
+			return 1
+		}
+		return 0
 	}
 	b := binary.AppendVarint(nil, r.time.UnixMilli())
-	b = binary.AppendVarint(b, confirmed)
+	b = binary.AppendVarint(b, flag(r.confirmed))
+	b = binary.AppendVarint(b, flag(r.disputed))
 	b = binary.AppendVarint(b, r.skew.Milliseconds())
 	return binary.AppendVarint(b, r.postponed.Milliseconds())
 }
@@ -54,6 +58,7 @@ func decodeReport(b []byte) (r report, ok bool) {
 	}
 	r.time = time.UnixMilli(next())
 	r.confirmed = next() == 1
+	r.disputed = next() == 1
 	r.skew = time.Duration(next()) * time.Millisecond
 	r.postponed = time.Duration(next()) * time.Millisecond
 	return r, true
@@ -62,9 +67,9 @@ func decodeReport(b []byte) (r report, ok bool) {
 // Report answers a call of rpc.MethodTime.
 func (m *Monitor) Report() []byte {
 	reading, machine, st := m.source.read()
-	r := report{time: reading, confirmed: st.confirmed, postponed: m.postponedFor(st)}
+	r := report{time: reading, confirmed: st.confirmed, disputed: st.disputed(), postponed: m.postponedFor(st)}
 	if st.confirmed {
-		r.skew = machine - st.latest
+		r.skew = machine - st.likely
 		r.time = reading.Add(-r.skew)
 	}
 	return r.encode()
@@ -72,10 +77,10 @@ func (m *Monitor) Report() []byte {
 
 // sample is a peer's report, with its times as offsets.
 type sample struct {
-	node             int32
-	trusted, machine time.Duration
-	confirmed        bool
-	postponed        time.Duration
+	node                int32
+	trusted, machine    time.Duration
+	confirmed, disputed bool
+	postponed           time.Duration
 }
 
 // ask requests a peer's time. ok is false if there is no timely response.
@@ -94,13 +99,16 @@ func (m *Monitor) ask(ctx context.Context, node int32) (_ sample, ok bool) {
 	}
 	// The peer has read its clock at some moment of the round trip. The moment that fits this node's
 	// time best is assumed, so that latency is never mistaken for skew.
-	own := m.source.offset(m.source.Now())
+	own := m.source.offset(m.source.Likely())
 	offset := func(t time.Time) time.Duration {
 		least := t.Sub(m.source.steady(received))
 		most := t.Sub(m.source.steady(sent)) + time.Millisecond
 		return min(max(own, least), most)
 	}
-	return sample{node: node, trusted: offset(r.time), machine: offset(r.time.Add(r.skew)), confirmed: r.confirmed, postponed: r.postponed}, true
+	return sample{
+		node: node, trusted: offset(r.time), machine: offset(r.time.Add(r.skew)),
+		confirmed: r.confirmed, disputed: r.disputed, postponed: r.postponed,
+	}, true
 }
 
 // askAll asks the connected ones among the nodes concurrently. After each response it calls progress

@@ -87,6 +87,15 @@ func (s *source) Earliest() time.Time {
 	return shift(reading, st.earliest-machine)
 }
 
+// Likely implements clock.Wall.
+func (s *source) Likely() time.Time {
+	reading, machine, st := s.read()
+	if st.mode != voting {
+		return reading
+	}
+	return shift(reading, st.likely-machine)
+}
+
 // Latest implements clock.Wall.
 func (s *source) Latest() time.Time {
 	reading, machine, st := s.read()

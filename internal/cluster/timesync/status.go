@@ -39,7 +39,7 @@ func (s Status) Skew() time.Duration {
 func (m *Monitor) Status() Status {
 	st := m.source.state.Load()
 	reference := st.machine
-	if st.confirmed {
+	if st.certain() {
 		reference = st.latest
 	}
 	nodes := []NodeStatus{{Node: m.cfg.Node, Skew: st.machine - reference, Postponed: m.postponedFor(st)}}
@@ -47,7 +47,7 @@ func (m *Monitor) Status() Status {
 		nodes = append(nodes, NodeStatus{Node: p.node, Skew: p.machine - reference, Postponed: p.postponed})
 	}
 	slices.SortFunc(nodes[1:], func(a, b NodeStatus) int { return cmp.Compare(a.Node, b.Node) })
-	return Status{Confirmed: st.confirmed, Nodes: nodes}
+	return Status{Confirmed: st.certain(), Nodes: nodes}
 }
 
 func (m *Monitor) postponedFor(st *state) time.Duration {
@@ -67,8 +67,8 @@ func (m *Monitor) logCondition() {
 	st, skew, log := m.source.state.Load(), m.Status().Skew(), m.cfg.Logger
 	was := m.logged
 	is := condition{
-		wrong:     st.confirmed && skew.Abs() > MaxSkew,
-		tied:      !st.confirmed && (skew.Abs() > MaxSkew || was.tied && len(st.peers) == 0),
+		wrong:     st.certain() && skew.Abs() > MaxSkew,
+		tied:      !st.certain() && (skew.Abs() > MaxSkew || was.tied && len(st.peers) == 0),
 		postponed: st.mode == following && st.expiry.postponed(),
 	}
 	m.logged = is

@@ -11,14 +11,27 @@ const (
 	// MaxSkew is the difference beyond which a clock counts as wrong. Object stores reject requests
 	// that are signed with a clock that is off by 15 minutes.
 	MaxSkew = 10 * time.Minute
+	// longOutage is a downtime that is less likely than a wrong clock.
+	longOutage = 30 * 24 * time.Hour
 )
 
 // estimate is a node's knowledge of the time.
 type estimate struct {
-	earliest, latest time.Duration
-	// confirmed says that other nodes have vouched for the time. The bounds are then equal.
+	// likely is the node's own view, which lies between the bounds.
+	earliest, likely, latest time.Duration
+	// confirmed says that likely continues a time for which other nodes have vouched.
 	confirmed bool
 }
+
+// exactly returns an estimate without uncertainty.
+func exactly(t time.Duration) estimate { return estimate{earliest: t, likely: t, latest: t} }
+
+// disputed reports whether a peer contradicts the confirmed time. That happens if a monotonic clock
+// runs at the wrong rate or has stood still, and no third node decides.
+func (e estimate) disputed() bool { return e.confirmed && e.earliest != e.latest }
+
+// certain reports whether the cluster agrees on the time.
+func (e estimate) certain() bool { return e.confirmed && !e.disputed() }
 
 // ballot is the input of one comparison.
 type ballot struct {
@@ -26,6 +39,7 @@ type ballot struct {
 	current estimate
 	machine time.Duration // this node's wall clock
 	// floor is a time that has certainly passed, because the node has saved it before its restart.
+	// Without a saved time it is centuries ago.
 	floor time.Duration
 	peers []sample // of the peers that have responded; at least one
 }
@@ -38,32 +52,57 @@ func vote(b ballot) estimate {
 	}
 	slices.Sort(clocks)
 
-	trusted, ok := b.continued()
-	if !ok {
-		trusted, ok = agreed(clocks)
-	}
-	if !ok {
+	candidates := b.candidates()
+	if len(candidates) == 0 {
 		return b.interval(clocks)
 	}
-	trusted = corrected(trusted, clocks, b.nodes/2+1)
-	if (b.machine - trusted).Abs() <= tolerance {
-		trusted = b.machine // NTP is more precise than a comparison.
+	for i, t := range candidates {
+		candidates[i] = corrected(t, clocks, b.nodes/2+1)
 	}
-	return estimate{earliest: trusted, latest: trusted, confirmed: true}
-}
-
-// continued returns a time that was confirmed before, on this node or on a peer. If such times
-// differ, the latest is right: a monotonic clock stops while its machine is suspended, but it never
-// jumps ahead.
-func (b ballot) continued() (trusted time.Duration, ok bool) {
-	trusted, ok = b.current.latest, b.current.confirmed
-	for _, p := range b.peers {
-		if p.confirmed && (!ok || p.trusted-trusted > tolerance) {
-			trusted, ok = p.trusted, true
+	e := exactly(candidates[0])
+	if (b.machine - e.likely).Abs() <= tolerance {
+		e = exactly(b.machine) // NTP is more precise than a comparison.
+	}
+	e.confirmed = true
+	for _, t := range candidates[1:] {
+		if (t - e.likely).Abs() > tolerance {
+			e.earliest = min(e.earliest, t)
+			e.latest = max(e.latest, t)
 		}
 	}
-	return trusted, ok
+	return e
 }
+
+// candidates returns the times that may be right, with the likeliest first. It returns none if the
+// nodes disagree, and none of them has a confirmed time.
+func (b ballot) candidates() []time.Duration {
+	all := []time.Duration{b.machine}
+	var confirmed []time.Duration
+	if b.current.confirmed {
+		all[0] = b.current.likely
+		confirmed = append(confirmed, b.current.likely)
+	}
+	disputed := b.current.disputed()
+	for _, p := range b.peers {
+		all = append(all, p.trusted)
+		if p.confirmed {
+			confirmed = append(confirmed, p.trusted)
+			disputed = disputed || p.disputed || b.beforeFloor(p.trusted)
+		}
+	}
+	t, ok := agreed(slices.Sorted(slices.Values(all)))
+	switch {
+	case ok && (t-all[0]).Abs() <= tolerance:
+		return all[:1]
+	case ok:
+		return []time.Duration{t}
+	case disputed:
+		return all
+	}
+	return confirmed
+}
+
+func (b ballot) beforeFloor(t time.Duration) bool { return t < b.floor-MaxSkew }
 
 // agreed returns the time on which sorted clocks agree. One wrong clock can't move the median of
 // three or more beyond the correct ones.
@@ -100,8 +139,15 @@ func supporters(t time.Duration, clocks []time.Duration) (n int) {
 	return n
 }
 
-// interval returns the span of the sorted clocks that may be right.
+// interval returns the span of the sorted clocks that may be right. Those that do not fit the saved
+// time are left out, because a timestamp far in the future blocks its partition's retention.
 func (b ballot) interval(clocks []time.Duration) estimate {
-	first := slices.IndexFunc(clocks, func(c time.Duration) bool { return c >= b.floor-MaxSkew })
-	return estimate{earliest: clocks[max(first, 0)], latest: clocks[len(clocks)-1]}
+	tooLate := func(t time.Duration) bool { return t > b.floor+longOutage }
+	for _, implausible := range []func(time.Duration) bool{b.beforeFloor, tooLate} {
+		if rest := slices.DeleteFunc(slices.Clone(clocks), implausible); len(rest) > 0 {
+			clocks = rest
+		}
+	}
+	earliest, latest := clocks[0], clocks[len(clocks)-1]
+	return estimate{earliest: earliest, likely: min(max(b.machine, earliest), latest), latest: latest}
 }

@@ -10,7 +10,9 @@ const (
 	year = 365 * day
 )
 
-func confirmedAt(t time.Duration) estimate { return estimate{earliest: t, latest: t, confirmed: true} }
+func confirmedAt(t time.Duration) estimate {
+	return estimate{earliest: t, likely: t, latest: t, confirmed: true}
+}
 
 // unconfirmed returns peers that have just started, or run release 0.5.0.
 func unconfirmed(clocks ...time.Duration) (peers []sample) {
@@ -26,20 +28,26 @@ func TestVote(t *testing.T) {
 		ballot
 		want estimate
 	}{
-		"a jump of this clock":             {ballot{nodes: 3, current: running, machine: year, peers: unconfirmed(0, 0)}, running},
-		"a jump of a majority":             {ballot{nodes: 3, current: running, machine: year, peers: unconfirmed(year)}, confirmedAt(year)},
-		"a majority is set back":           {ballot{nodes: 3, current: running, peers: unconfirmed(-day, -day)}, confirmedAt(-day)},
-		"two of five are no majority":      {ballot{nodes: 5, current: running, machine: year, peers: unconfirmed(year)}, running},
-		"two different jumps":              {ballot{nodes: 3, current: running, peers: unconfirmed(year, 2*year)}, running},
-		"a small step of this clock":       {ballot{nodes: 3, current: running, machine: tolerance, peers: unconfirmed(0, 0)}, confirmedAt(tolerance)},
-		"unsynchronized clocks":            {ballot{nodes: 3, peers: unconfirmed(time.Minute, 3*time.Minute)}, confirmedAt(time.Minute)},
-		"a start beside a running peer":    {ballot{nodes: 3, machine: year, peers: []sample{{confirmed: true}}}, running},
-		"a start beside a wrong one":       {ballot{nodes: 3, peers: []sample{{machine: year, confirmed: true}}}, running},
-		"a start beside an equal clock":    {ballot{nodes: 5, peers: unconfirmed(0)}, running},
-		"a start beside a different clock": {ballot{nodes: 3, peers: unconfirmed(year)}, estimate{latest: year}},
-		"a clock before the saved time":    {ballot{nodes: 3, machine: -year, floor: -day, peers: unconfirmed(0)}, estimate{}},
+		"a jump of this clock":              {ballot{nodes: 3, current: running, machine: year, peers: unconfirmed(0, 0)}, running},
+		"a jump of a majority":              {ballot{nodes: 3, current: running, machine: year, peers: unconfirmed(year)}, confirmedAt(year)},
+		"a majority is set back":            {ballot{nodes: 3, current: running, peers: unconfirmed(-day, -day)}, confirmedAt(-day)},
+		"two of five are no majority":       {ballot{nodes: 5, current: running, machine: year, peers: unconfirmed(year)}, running},
+		"two different jumps":               {ballot{nodes: 3, current: running, peers: unconfirmed(year, 2*year)}, running},
+		"a small step of this clock":        {ballot{nodes: 3, current: running, machine: tolerance, peers: unconfirmed(0, 0)}, confirmedAt(tolerance)},
+		"unsynchronized clocks":             {ballot{nodes: 3, peers: unconfirmed(time.Minute, 3*time.Minute)}, confirmedAt(time.Minute)},
+		"a start beside a running peer":     {ballot{nodes: 3, machine: year, peers: []sample{{confirmed: true}}}, running},
+		"a start beside a wrong one":        {ballot{nodes: 3, peers: []sample{{machine: year, confirmed: true}}}, running},
+		"a start beside an equal clock":     {ballot{nodes: 5, peers: unconfirmed(0)}, running},
+		"a start beside a different clock":  {ballot{nodes: 3, peers: unconfirmed(day)}, estimate{latest: day}},
+		"a clock long after the saved time": {ballot{nodes: 3, peers: unconfirmed(year)}, estimate{}},
+		"a clock before the saved time":     {ballot{nodes: 3, machine: -year, floor: -day, peers: unconfirmed(0)}, estimate{}},
 		"a suspended machine": {
-			ballot{nodes: 3, current: confirmedAt(-day), machine: -day, peers: []sample{{confirmed: true}}}, running,
+			ballot{nodes: 3, current: confirmedAt(-day), machine: -day, peers: []sample{{confirmed: true}}},
+			estimate{earliest: -day, likely: -day, confirmed: true},
+		},
+		"a start beside a disputed time": {
+			ballot{nodes: 3, peers: []sample{{trusted: day, machine: day, confirmed: true, disputed: true}}},
+			estimate{latest: day, confirmed: true},
 		},
 	} {
 		if got := vote(c.ballot); got != c.want {

@@ -42,6 +42,7 @@ type firstClock struct {
 
 func (c firstClock) Now() time.Time      { return c.Sim.Now().Add(c.w.ahead) }
 func (c firstClock) Earliest() time.Time { return c.Now() }
+func (c firstClock) Likely() time.Time   { return c.Now() }
 func (c firstClock) Latest() time.Time   { return c.Now() }
 func (c firstClock) Expiry() time.Time   { return c.Now().Add(-c.w.postponed) }
 

@@ -34,7 +34,7 @@ func (g *Guard) CheckToken(ctx context.Context, token string) (user string, ends
 	if !slices.Contains(g.Mechanisms(config.SASLSSL), auth.OAuthBearer) {
 		return "", time.Time{}, errors.New("this node takes no tokens")
 	}
-	return g.cfg.Tokens(ctx, token, clock.Earliest(g.cfg.Clock))
+	return g.cfg.Tokens(ctx, token, clock.Likely(g.cfg.Clock))
 }
 
 // inTurn checks a password. Only some of these checks run at a time, because each takes

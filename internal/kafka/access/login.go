@@ -115,7 +115,7 @@ func (l *Login) Authenticate(ctx context.Context, req *kmsg.SASLAuthenticateRequ
 		return resp, false, err
 	}
 	if in && !l.session.expires.IsZero() {
-		resp.SessionLifetimeMillis = l.session.expires.Sub(clock.Earliest(l.session.guard.cfg.Clock)).Milliseconds()
+		resp.SessionLifetimeMillis = l.session.expires.Sub(clock.Likely(l.session.guard.cfg.Clock)).Milliseconds()
 	}
 	return resp, in, nil
 }
@@ -168,7 +168,7 @@ func (l *Login) bearer(ctx context.Context, message []byte) (answer []byte, user
 	if err != nil {
 		return nil, "", time.Time{}, err
 	}
-	user, expires, err = l.session.guard.cfg.Tokens(ctx, token, clock.Earliest(l.session.guard.cfg.Clock))
+	user, expires, err = l.session.guard.cfg.Tokens(ctx, token, clock.Likely(l.session.guard.cfg.Clock))
 	if err == nil && as != "" && as != user {
 		l.claimed, err = as, fmt.Errorf("the token is that of the user %q", user)
 	}

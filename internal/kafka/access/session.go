@@ -98,7 +98,7 @@ func (s *Session) logRefusal(ctx context.Context, claimed string, why error) {
 // loggedIn makes a user the one whose requests these are. A client that logs in again must be the
 // same user. account is nil for a token. expires is zero for credentials that do not expire.
 func (s *Session) loggedIn(user string, account *auth.Account, mechanism string, expires time.Time) error {
-	now := clock.Earliest(s.guard.cfg.Clock)
+	now := clock.Likely(s.guard.cfg.Clock)
 	if s.user != "" && (s.user != user || s.mechanism != mechanism) {
 		return errors.New("a client that logs in again must be the same user, by the same mechanism")
 	}
@@ -136,7 +136,7 @@ func (s *Session) sessionEnded(key int16) error {
 	if s.who.deleted(s.guard.cfg.Image().Users) {
 		return fmt.Errorf("%w: the user %q was deleted", ErrLogin, s.user)
 	}
-	if !s.expires.IsZero() && key != int16(kmsg.SASLHandshake) && key != int16(kmsg.SASLAuthenticate) && !clock.Earliest(s.guard.cfg.Clock).Before(s.expires) {
+	if !s.expires.IsZero() && key != int16(kmsg.SASLHandshake) && key != int16(kmsg.SASLAuthenticate) && !clock.Likely(s.guard.cfg.Clock).Before(s.expires) {
 		return fmt.Errorf("%w: the user %q has to log in again, and did not", ErrLogin, s.user)
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -118,7 +119,7 @@ func (s *Service) findDeleted(ctx context.Context, img *metadata.Image, nameOrID
 		return objformat.Topic{}, err
 	}
 	// A topic whose objects go within Grace is not offered, because the restore might not end in time.
-	since := now.Add(s.Tier.Grace - s.Tier.DeleteDelay)
+	since := clock.Expiry(s.clock).Add(s.Tier.Grace - s.Tier.DeleteDelay)
 	return chooseDeleted(append(deleted, notes...), nameOrID, since)
 }
 

@@ -229,5 +229,5 @@ func (m *mirror) mayBeOvertaken(at *partition.Position) bool {
 		return false
 	}
 	since := max(m.currentState(at).Synced, at.Began)
-	return m.s.Clock.Now().UnixMilli()-since > compaction.DeleteRetention.Milliseconds()
+	return clock.Likely(m.s.Clock).UnixMilli()-since > compaction.DeleteRetention.Milliseconds()
 }

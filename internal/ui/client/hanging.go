@@ -124,7 +124,7 @@ func (s *Cluster) unknownOf(ctx context.Context, found []OpenTransaction, longer
 	}
 	rows := []OpenTransaction{}
 	for _, p := range found {
-		if live[p.ProducerID] || time.Since(p.last) < longer {
+		if live[p.ProducerID] || s.now().Sub(p.last) < longer {
 			continue
 		}
 		still, err := s.OpenProducers(ctx, p.Topic, []int32{p.Partition})

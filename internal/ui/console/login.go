@@ -90,7 +90,7 @@ func (c *Console) session(r *http.Request) (s session, ok bool) {
 	if !users.Proves(s.user, s.key) {
 		return s, false
 	}
-	return s, uint64(clock.Earliest(c.node.Clock()).Unix()) < s.ends && !users.LoginEnded(s.ended())
+	return s, uint64(clock.Likely(c.node.Clock()).Unix()) < s.ends && !users.LoginEnded(s.ended())
 }
 
 // loggedIn returns the user that makes a request, empty without a valid login.
@@ -165,7 +165,7 @@ func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	users := c.node.Users()
-	s := session{user: l.User, key: users.ClientKey(l.User, r.FormValue("password")), number: rand.Uint64(), ends: uint64(clock.Earliest(c.node.Clock()).Add(loginTime).Unix())}
+	s := session{user: l.User, key: users.ClientKey(l.User, r.FormValue("password")), number: rand.Uint64(), ends: uint64(clock.Likely(c.node.Clock()).Add(loginTime).Unix())}
 	// Without a path the cookie is for the console's root, and not for other programs of a proxy.
 	http.SetCookie(w, &http.Cookie{Name: c.cookieName(), Value: s.cookie(users), MaxAge: int(loginTime / time.Second),
 		HttpOnly: true, Secure: v.Encrypted, SameSite: http.SameSiteLaxMode})

@@ -19,6 +19,8 @@ type Options struct {
 	// DeleteRetention is how long a tombstone stays after the first pass that meets it, and a
 	// transaction's marker after the pass that removes the last of its batches.
 	DeleteRetention time.Duration
+	// Uncertainty is how much later than Now it may be. It extends new delete horizons.
+	Uncertainty time.Duration
 	// KeepTombstones is an offset. Tombstones and markers at or above it stay, because another
 	// replica may still hold the records that they deleted.
 	KeepTombstones int64

@@ -110,7 +110,7 @@ func (c *Pass) horizon(mapped bool) int64 {
 	if !mapped {
 		return -1
 	}
-	now := c.options.Now.UnixMilli()
+	now := c.options.Now.Add(c.options.Uncertainty).UnixMilli()
 	if keep := c.options.DeleteRetention.Milliseconds(); keep < math.MaxInt64-now {
 		return now + keep
 	}
