@@ -169,6 +169,9 @@ func (m *Monitor) count(nodes int, samples []sample, complete bool) {
 	if !complete && (!result.certain() || st.confirmed && result.likely != machine) {
 		return
 	}
+	if jump := result.likely - st.likely; st.confirmed && jump.Abs() > MaxSkew {
+		m.cfg.Logger.Warn("the clocks of a majority show another time, and the node follows them", "jump", jump.Round(time.Second))
+	}
 	st.mode = voting
 	st.estimate = result
 	st.expiry = expiry{offset: result.earliest, seen: result.earliest}

@@ -199,6 +199,9 @@ func TestAJumpCountsOnceAMajorityConfirmsIt(t *testing.T) {
 	m.peers[2] = day
 	m.pass(0)
 	m.want(day, day, day)
+	if !strings.Contains(m.log.String(), "jump=24h") {
+		t.Errorf("the log lacks the jump:\n%s", &m.log)
+	}
 }
 
 func TestReportEncoding(t *testing.T) {

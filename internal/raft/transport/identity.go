@@ -137,7 +137,7 @@ func mismatch(self, peer PeerInfo) string {
 			peer.NodeID, peer.ClusterID, self.NodeID, self.ClusterID)
 	case peer.Incarnation != self.Incarnation:
 		return fmt.Sprintf("the cluster was recovered, and node %d belongs to its incarnation %x, node %d to %x: "+
-			"stop the node that the recovery has left out, and start it with an empty --data-dir",
+			"unless the recovery is a drill, stop the node that the recovery has left out, and start it with an empty --data-dir",
 			peer.NodeID, peer.Incarnation, self.NodeID, self.Incarnation)
 	case peer.NodeID == self.NodeID:
 		return fmt.Sprintf("both sides are configured as node %d: node ids must be unique", self.NodeID)

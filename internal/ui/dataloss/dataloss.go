@@ -87,6 +87,9 @@ func Brokers(before, after config.Layers, topics map[string]Losses) Losses {
 	if after.BrokerNumber(config.BackupKeep) < before.BrokerNumber(config.BackupKeep) {
 		losses[config.BackupKeep] = Loss{"backups", "the oldest backups may be deleted"}
 	}
+	if after.BrokerNumber(config.ClockJumpDelay) < before.BrokerNumber(config.ClockJumpDelay) {
+		losses[config.ClockJumpDelay] = Loss{"records", "a node whose clock has jumped may delete records and committed offsets at once"}
+	}
 	interval := after.BrokerNumber(config.BackupInterval)
 	moreOften := interval > 0 && interval < before.BrokerNumber(config.BackupInterval)
 	if moreOften && backupWindow(after) < backupWindow(before) {
@@ -102,7 +105,7 @@ func backupWindow(l config.Layers) float64 {
 
 // BrokerConfigs returns the configs for which Brokers can report a loss.
 func BrokerConfigs() []string {
-	names := []string{config.BackupKeep, config.BackupInterval}
+	names := []string{config.BackupKeep, config.BackupInterval, config.ClockJumpDelay}
 	for _, name := range TopicConfigs {
 		names = append(names, defaultsOf(name)...)
 	}

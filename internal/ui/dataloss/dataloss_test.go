@@ -64,6 +64,8 @@ func TestBrokers(t *testing.T) {
 		{"", "log.retention.bytes=5", "log.retention.bytes"},
 		{"", "log.cleanup.policy=compact", "log.cleanup.policy"},
 		{"log.retention.bytes=5", "", ""},
+		{"", "clock.jump.deletion.delay.ms=0", "clock.jump.deletion.delay.ms"},
+		{"clock.jump.deletion.delay.ms=0", "", ""},
 		{"", "backup.keep=6", "backup.keep"},
 		{"backup.keep=8", "", "backup.keep"},
 		{"backup.keep=6", "", ""},
@@ -100,7 +102,7 @@ var harmless = map[string]string{
 	"They only time the deletion of records that other configs have given up.": "segment.* internal.segment.bytes " +
 		"max.compaction.lag.ms min.cleanable.dirty.ratio log.cleaner.backoff.ms log.cleaner.dedupe.* log.cleaner.io.*",
 	"They matter only after a fault.": "write.caching flush.* unclean.leader.election.enable log.scrub.* " +
-		"remote.upload.interval.ms producer.id.expiration.ms clock.jump.deletion.delay.ms",
+		"remote.upload.interval.ms producer.id.expiration.ms",
 	"They decide where records are, and how fast they move.": "local.retention.* remote.copy.lag.* remote.log.copy.disable " +
 		"remote.fetch.* remote.log.manager.* *.replication.throttled.* leader.racks auto.partition.balance.* node.drain sick.node.*",
 	"It only permits the change of remote.storage.enable.": "remote.log.delete.on.disable",
