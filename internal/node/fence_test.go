@@ -172,3 +172,38 @@ func TestARecoveryDrillDoesNotStopProduction(t *testing.T) {
 		})
 	}
 }
+
+// The excluded node never stops running, so its connection to the kept node is from before the recovery.
+func TestANodeThatIsStillConnectedToASurvivorIsFenced(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	nodes := newTestCluster(t, 4)
+	founder, excluded, kept := nodes[0], nodes[2], nodes[3]
+	startAll(nodes)
+	createTopics(t, client(t, nodes), 1, 4, "orders")
+	eventually(t, func() error { return allLed(nodes, "orders") })
+	stopAll(nodes[:2])
+	founder.scheduleRecovery(kept.cfg.ID())
+	founder.start()
+	excluded.awaitFence()
+}
+
+// The operator has run the command on two nodes, and the second one starts later.
+func TestAnExcludedNodeDoesNotRecoverTheClusterAgain(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	nodes := newTestCluster(t, 3)
+	startAll(nodes)
+	stopAll(nodes)
+	nodes[0].scheduleRecovery()
+	nodes[1].scheduleRecovery()
+	nodes[0].start()
+	startFenced(t, nodes[1])
+
+	if err := recovery.Unfence(nodes[1].fs, nodes[1].cfg.DataDir); err != nil {
+		t.Fatal(err)
+	}
+	if plan, err := recovery.Read(nodes[1].fs, nodes[1].cfg.DataDir, nil); err != nil || !plan.Scheduled {
+		t.Fatalf("its recovery can't be cancelled: %+v, %v", plan, err)
+	}
+}

@@ -4,8 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
@@ -24,12 +28,20 @@ func (l *linked) withoutThird(missed func()) {
 	nodes[2].Kill()
 	l.w.Members = nodes[:2]
 	missed()
-	nodes[0].Kill()
-	nodes[1].Kill()
-	l.w.Members = nodes[2:]
-	err := nodes[2].Recover(nil)
+	l.recoverFrom(nodes[2])
+}
+
+// recoverFrom kills all nodes, and recovers the cluster from one of them.
+func (l *linked) recoverFrom(survivor *engine.Node) {
+	for _, n := range l.w.Nodes {
+		if n.Up() {
+			n.Kill()
+		}
+	}
+	l.w.Members = []*engine.Node{survivor}
+	err := survivor.Recover(nil)
 	l.require(err == nil, "scheduling the recovery: %v", err)
-	nodes[2].Boot(-1, vfs.LoseUnsynced())
+	survivor.Boot(-1, vfs.LoseUnsynced())
 	l.Sleep(10 * time.Second)
 }
 
@@ -199,6 +211,67 @@ func TestAMirrorWhoseSourceIsLostIsRecoveredWithTheRecordsOfABackup(t *testing.T
 			})
 			l.compare(l.replicas(1, name, 0, p.End)[0], p, p.End)
 			l.promoteAgainAt(name, p.End)
+		}, withBucket)
+	}
+}
+
+// The survivor is cut off from the controller alone, so its replica is promoted and its metadata are not.
+func TestGroupsSkipNothingAfterAPromotionThatOnlyASurvivingReplicaKnows(t *testing.T) {
+	mirrored(t, "delete", func(l *linked, _ *source.Partition) {
+		var controlling, leading *engine.Node
+		var name string
+		var p *source.Partition
+		for i := 0; leading == controlling; i++ {
+			name = fmt.Sprint("t", i)
+			p = l.source.Create(name, "delete", 0)
+			writeBatches(p, 10)
+			for j, replica := range l.replicas(3, name, 0, p.End) {
+				if replica.Leading() != 0 {
+					leading = l.w.Nodes[j]
+				}
+				if l.w.Nodes[j].Process.Core.Controller().Leads() {
+					controlling = l.w.Nodes[j]
+				}
+			}
+		}
+		lost := []*engine.Node{controlling, leading}
+		survivor := l.w.Nodes[slices.IndexFunc(l.w.Nodes, func(n *engine.Node) bool { return !slices.Contains(lost, n) })]
+		l.w.Members = lost
+		l.w.CutLink(l.w.Network.Link(controlling.ID, survivor.ID), true)
+		l.promote(name, true, 0)
+		end := l.produce(name, 0, 0) + 1
+		l.replicas(3, name, 0, end)
+		l.awaitSavedImage()
+		l.recoverFrom(survivor)
+
+		l.requirePaused(name)
+		l.commit("readers", name, p.End)
+		l.promote(name, true, 1000)
+		at := l.committed("readers", name, 0).Offset
+		l.require(at == p.End, "the group is moved from offset %d to %d, although the records end at %d", p.End, at, end)
+		next := l.produce(name, 0, 0)
+		l.require(next == end+1000, "the topic continues at offset %d, and not at %d", next, end+1000)
+	}, withBucket)
+}
+
+func TestAStandbyWithABackupCopiesAgainAfterARecovery(t *testing.T) {
+	for _, lagging := range []bool{false, true} {
+		mirrored(t, "delete", func(l *linked, p *source.Partition) {
+			l.withoutThird(func() {
+				if lagging {
+					writeBatches(p, 10)
+					l.replicas(2, "t", 0, p.End)
+				}
+				l.backUp()
+			})
+			l.execute(adminapi.LinkCommand{Verb: "resume"}, "")
+			if lagging {
+				l.awaitStatus("a recovery has kept records")
+				req := &kmsg.DeleteTopicsRequest{Version: 4, TopicNames: []string{"t"}, TimeoutMillis: 1000}
+				askAny(l, req, func(resp *kmsg.DeleteTopicsResponse) error { return kerr.ErrorForCode(resp.Topics[0].ErrorCode) })
+			}
+			writeBatches(p, 10)
+			l.compare(l.replicas(1, "t", 0, p.End)[0], p, p.End)
 		}, withBucket)
 	}
 }
