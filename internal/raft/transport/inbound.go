@@ -232,6 +232,10 @@ func (s *Server) deliver(in *inbound, dec *envelopeDecoder, frame mem.BufferSlic
 		return nil
 	}
 	if s.cfg.removed(in.info) != nil {
+		// After a recovery the stream must end, or the peer takes this node for one of its own incarnation.
+		if reason := mismatch(s.cfg.self(), in.info); reason != "" {
+			return status.Error(codeRefused, reason)
+		}
 		return nil
 	}
 	return in.slot.deliver(in.owner, func() { s.handler.HandleEnvelopes(in.from, envs) })
