@@ -49,7 +49,17 @@ func (p *peers) watchRecoveries(c *Core) {
 // checkFence probes the members, and fences the node if they have recovered the cluster without it.
 // The node must stop if it returns an error.
 func (p *peers) checkFence(img *metadata.Image) error {
+	return p.checkFenceAs(p.node.formation.Identity(), img)
+}
+
+// checkFenceBeforeRecovery is checkFence for the incarnation that this node is about to replace.
+func (p *peers) checkFenceBeforeRecovery(img *metadata.Image) error {
 	id := p.node.formation.Identity()
+	id.Incarnation = id.Recovery.From
+	return p.checkFenceAs(id, img)
+}
+
+func (p *peers) checkFenceAs(id bootstrap.Identity, img *metadata.Image) error {
 	var seen []bootstrap.Sighting
 	var absent []*metadata.Node
 	for _, m := range img.Nodes {
@@ -61,7 +71,7 @@ func (p *peers) checkFence(img *metadata.Image) error {
 			absent = append(absent, m)
 		}
 	}
-	seen = append(seen, p.probeAll(absent...)...)
+	seen = append(seen, p.probeAll(id, absent...)...)
 	if fence := bootstrap.DecideFence(id, seen); fence != nil {
 		return p.node.formation.Fence(fence)
 	}
@@ -85,7 +95,7 @@ func (p *peers) addrsOf(m *metadata.Node) []string {
 }
 
 // probeAll probes some members at all their addresses at the same time, and returns the responses.
-func (p *peers) probeAll(members ...*metadata.Node) (seen []bootstrap.Sighting) {
+func (p *peers) probeAll(id bootstrap.Identity, members ...*metadata.Node) (seen []bootstrap.Sighting) {
 	ctx, cancel := context.WithTimeout(p.node.ctx, probeTimeout)
 	defer cancel()
 	var mu sync.Mutex
@@ -93,7 +103,7 @@ func (p *peers) probeAll(members ...*metadata.Node) (seen []bootstrap.Sighting) 
 	for _, m := range members {
 		for _, addr := range p.addrsOf(m) {
 			wg.Go(func() {
-				if s, ok := p.probe(ctx, m.ID, addr); ok {
+				if s, ok := p.probe(ctx, id, m.ID, addr); ok {
 					mu.Lock()
 					defer mu.Unlock()
 					seen = append(seen, s)
@@ -106,8 +116,7 @@ func (p *peers) probeAll(members ...*metadata.Node) (seen []bootstrap.Sighting) 
 }
 
 // probe asks a member for its lineage. ok is false unless that node of this cluster responds.
-func (p *peers) probe(ctx context.Context, node int32, addr string) (_ bootstrap.Sighting, ok bool) {
-	id := p.node.formation.Identity()
+func (p *peers) probe(ctx context.Context, id bootstrap.Identity, node int32, addr string) (_ bootstrap.Sighting, ok bool) {
 	payload := append(binary.AppendUvarint(nil, id.Incarnation), probeMarker...)
 	info, err := p.node.client.HelloWith(ctx, addr, payload)
 	incarnation, n := binary.Uvarint(info.Payload)

@@ -379,6 +379,7 @@ func (n *Node) run() error {
 		Stores:     n.stores,
 		Callers:    n.peers.callers.all,
 		Invite:     n.peers.invite,
+		CheckFence: n.peers.checkFenceBeforeRecovery,
 		Registered: func() { n.kafka.server.Accept() }, // on the ports that serve has bound first
 	}
 	if n.tokens != nil {

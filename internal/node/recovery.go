@@ -19,6 +19,7 @@ func (c *Core) foundAgain(ctx context.Context) error {
 	e := c.env
 	f := recovery.Founding{
 		Identity: e.Identity, WAL: e.WAL, Clock: e.Clock, Logger: c.log, Peers: e.Peers, Invite: e.Invite, Stage: c.stage,
+		CheckFence: e.CheckFence,
 	}
 	if e.Stores.Own != nil {
 		f.Store = &objstore.Client{Store: e.Stores.Own, Clock: e.Clock, Timeout: c.tune.StoreTimeout}
@@ -86,7 +87,7 @@ func (p *peers) considerInvitation(c *Core, founder bootstrap.Identity) {
 	if _, invited := id.Following(founder); !invited {
 		return
 	}
-	seen := p.probeAll(cmp.Or(c.metadata.Image().Nodes[founder.Node], &metadata.Node{ID: founder.Node}))
+	seen := p.probeAll(id, cmp.Or(c.metadata.Image().Nodes[founder.Node], &metadata.Node{ID: founder.Node}))
 	var err error
 	switch {
 	case bootstrap.RunsIn(seen, bootstrap.Founder{Node: founder.Node, Dir: founder.Dir}, id.Incarnation):

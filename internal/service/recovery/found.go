@@ -30,6 +30,8 @@ type Founding struct {
 	Store objstore.Store
 	// Invite tells a node this node's identity (bootstrap.Identity.Following), and connects to it.
 	Invite func(ctx context.Context, n *metadata.Node) error
+	// CheckFence fails if a node of some metadata has recovered the cluster without this one. It may be nil.
+	CheckFence func(*metadata.Image) error
 	// Stage is called with a description of each wait.
 	Stage func(waitingFor string)
 }
@@ -47,6 +49,11 @@ func Found(ctx context.Context, f Founding) error {
 	}
 	if own.img.Incarnation == id.Incarnation {
 		return nil
+	}
+	if f.CheckFence != nil {
+		if err := f.CheckFence(own.img); err != nil {
+			return err
+		}
 	}
 	copies := []survivingMetadata{own}
 	for _, kept := range id.Recovery.Keep {
