@@ -183,7 +183,7 @@ func (s *Service) updateMirrors(img *metadata.Image) {
 			m = &mirror{s: s, p: p, term: term, meta: t.Mirror, sourceEnd: -1}
 		}
 		led[p.Group()] = m
-		if at := p.Mirror().Position(); !fitsMetadata(&at, t.Mirror) {
+		if at := p.Mirror().Position(); !fitsMetadata(&at, t.Mirror) || promotedAlone(&at, t.Mirror) {
 			s.beginReconcile(m, &at, t.Mirror)
 		}
 	}

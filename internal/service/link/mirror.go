@@ -43,13 +43,29 @@ func mustBeginRound(at *partition.Position, m *metadata.Mirror) bool {
 	return at.Round < m.Round && m.ReadOnly()
 }
 
+// promotedAlone reports whether a partition has ended a promotion of which the metadata know nothing.
+// Either this node's metadata lag, or a recovery has lost the promotion.
+func promotedAlone(at *partition.Position, m *metadata.Mirror) bool {
+	return m.Follows() && at.Round == m.Round && !at.Active
+}
+
 // reconcile makes the partition a mirror, or an ordinary partition again, as the metadata say. Each of
 // its writes may be the last of this leader, and the next leader goes on from there.
 func (m *mirror) reconcile(ctx context.Context, at *partition.Position, want *metadata.Mirror) error {
 	ctx, cancel := clock.WithTimeout(ctx, m.s.Clock, m.s.Timeout)
 	defer cancel()
 	now := m.s.Clock.Now().UnixMilli()
-	if mustBeginRound(at, want) {
+	lost := promotedAlone(at, want)
+	if lost {
+		img, err := m.s.Controller.Read(ctx)
+		if err != nil {
+			return err
+		}
+		if t := img.Groups.At(m.p.Group()).Topic; t == nil || !promotedAlone(at, t.Mirror) {
+			return nil
+		}
+	}
+	if lost || mustBeginRound(at, want) {
 		forgetProducers := len(at.Open) == 0
 		return m.p.Mirror().Change(ctx, at, firstState(at, want, m.p.Index(), now), forgetProducers)
 	}
