@@ -401,3 +401,31 @@ func TestAnExplicitAssignmentPausesBalancing(t *testing.T) {
 		}
 	}
 }
+
+// An application creates a topic with an explicit assignment every few minutes.
+func TestAnExplicitAssignmentDoesNotPauseOtherTopics(t *testing.T) {
+	b := newBalanced(t, 2, placed("t", 8, 1))
+	mustCreate(t, b.c, placed("new", 2, 1))
+	if b.run() == 0 {
+		t.Error("no replica moves to the empty node")
+	}
+	for _, p := range b.c.machine.Image().Topics.At("new").Partitions {
+		if p.Nodes()[0] != 1 {
+			t.Errorf("new-%d has moved to %v", p.Index, p.Nodes())
+		}
+	}
+}
+
+func TestAnExplicitAssignmentDoesNotKeepADiskFull(t *testing.T) {
+	b := newBalanced(t, 2)
+	mustCreate(t, b.c, placed("t", 8, 2))
+	var use Usage
+	use.Add(b.clk.Now(), map[int32]*gossip.Report{2: b.reportOf(1000, 200, 100)})
+	for range 2 {
+		b.clk.ahead.Add(int64(restInterval))
+		b.step(use)
+	}
+	if n := b.held()[1]; n != 1 {
+		t.Errorf("%d partitions leave the full disk, want 1", n)
+	}
+}
