@@ -45,6 +45,7 @@ func (c *Controller) Leads() bool { return c.status().Ready }
 // some are under way. It is to be called every few seconds, by the goroutine that calls Grow, and
 // sooner while there are moves.
 func (c *Controller) Balance(ctx context.Context, use Usage) (more bool, err error) {
+	c.pins.expire(c.cfg.Clock.Now())
 	if !c.Leads() || c.cfg.Live == nil {
 		c.balancing = balancing{}
 		return false, nil
@@ -69,6 +70,7 @@ func (c *Controller) Balance(ctx context.Context, use Usage) (more bool, err err
 	}
 	use.standing = b.still.observe(img, &use, now)
 	state := BalanceState(img, live, use)
+	c.pins.mark(img, state.Partitions)
 	for i := range state.Nodes {
 		n := &state.Nodes[i]
 		if !n.Leaving && slices.Contains(leaving, n.ID) {
@@ -96,14 +98,6 @@ func (c *Controller) Balance(ctx context.Context, use Usage) (more bool, err err
 		b.rested = now
 	}
 	return more, c.carryOut(ctx, img, plan.Moves)
-}
-
-// pauseBalancing starts Config.ManualMovePause for a request that assigns replicas, unless it is a dry
-// run or the balancer's own.
-func (r *round) pauseBalancing(d *decision) {
-	if d.planned == nil && !d.ask.ValidateOnly {
-		r.c.orderedAt.Store(new(r.c.cfg.Clock.Now()))
-	}
 }
 
 // leaving returns the nodes that are to hold nothing, ascending: those that are drained, and if

@@ -41,7 +41,7 @@ func newBalanced(t *testing.T, nodes int, topics ...NewTopic) *balanced {
 	})
 	b.c = fc.ctl(1)
 	mustCreate(t, b.c, topics...)
-	b.c.orderedAt.Store(nil) // The topics count as old, even those with an explicit assignment.
+	clear(b.c.pins.until) // The topics count as old, even those with an explicit assignment.
 	return b
 }
 
@@ -364,28 +364,29 @@ func TestAFullDiskGetsNothingWhileItsReportIsMissing(t *testing.T) {
 	}
 }
 
-func TestAnExplicitAssignmentPausesBalancing(t *testing.T) {
+func TestAnExplicitAssignmentPausesBalancingOfItsTopic(t *testing.T) {
 	topic := []NewTopic{placed("new", 12, 1, 2, 3)}
 	more := []NewPartitions{{Name: "t", Count: 24, Assignments: topic[0].Assignments}}
-	unassigned := []NewTopic{{Name: "new", Partitions: 1, ReplicationFactor: 3}}
-	invalid := []NewTopic{placed("new", 1, 1, 2, 9)}
+	unassigned := []NewPartitions{{Name: "t", Count: 13}}
+	invalid := []NewPartitions{{Name: "t", Count: 13, Assignments: [][]int32{{1, 2, 9}}}}
 	ctx := testContext(t)
 	for _, c := range []struct {
 		name    string
 		request func(*Controller)
+		topic   string
 		pauses  bool
 	}{
-		{"a new topic", func(c *Controller) { c.CreateTopics(ctx, topic, false) }, true},
-		{"more partitions", func(c *Controller) { c.CreatePartitions(ctx, more, false) }, true},
-		{"a dry run", func(c *Controller) { c.CreateTopics(ctx, topic, true) }, false},
-		{"a rejected assignment", func(c *Controller) { c.CreateTopics(ctx, invalid, false) }, false},
-		{"no assignment", func(c *Controller) { c.CreateTopics(ctx, unassigned, false) }, false},
+		{"a new topic", func(c *Controller) { c.CreateTopics(ctx, topic, false) }, "new", true},
+		{"more partitions", func(c *Controller) { c.CreatePartitions(ctx, more, false) }, "t", true},
+		{"a dry run", func(c *Controller) { c.CreatePartitions(ctx, more, true) }, "t", false},
+		{"a rejected assignment", func(c *Controller) { c.CreatePartitions(ctx, invalid, false) }, "t", false},
+		{"no assignment", func(c *Controller) { c.CreatePartitions(ctx, unassigned, false) }, "t", false},
 	} {
 		b := newBalanced(t, 3, placed("t", 12, 1, 2, 3))
 		reorders := func() bool {
 			b.run()
-			for _, ref := range b.c.machine.Image().Groups.All() {
-				if len(ref.Topic.Partitions) > 1 && ref.Partition.Nodes()[0] != 1 {
+			for _, p := range b.c.machine.Image().Topics.At(c.topic).Partitions[:12] {
+				if p.Nodes()[0] != 1 {
 					return true
 				}
 			}

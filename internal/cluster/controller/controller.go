@@ -128,7 +128,7 @@ type Config struct {
 	// move for balance. Default 10 s.
 	Settling time.Duration
 	// ManualMovePause is how long automatic balancing pauses after an operator starts a
-	// reassignment. Default 10 min.
+	// reassignment, and how long a topic keeps an explicit assignment. Default 10 min.
 	ManualMovePause time.Duration
 	// Timeout bounds a request whose context has no deadline. Default 30 s.
 	Timeout time.Duration
@@ -153,7 +153,8 @@ type Controller struct {
 
 	answers lastAnswers // Step alone uses them
 
-	orderedAt atomic.Pointer[time.Time] // when a client has last assigned replicas; nil if never
+	orderedAt atomic.Pointer[time.Time] // when a client has last ordered moves; nil if never
+	pins      pins
 
 	// The goroutine that calls Grow and Balance alone uses these.
 	growth    growth

@@ -98,7 +98,9 @@ func (r *round) reassign(d *decision, w *controllerpb.AskReassign, mark metadata
 	if len(op.Partitions) == 0 || d.ask.ValidateOnly {
 		return nil
 	}
-	r.pauseBalancing(d)
+	if d.planned == nil {
+		r.c.orderedAt.Store(new(r.c.cfg.Clock.Now()))
+	}
 	return &controllerpb.Command{Op: &controllerpb.Command_ChangeReplicas{ChangeReplicas: op}}
 }
 

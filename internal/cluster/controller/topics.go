@@ -76,7 +76,7 @@ func (r *round) createTopics(d *decision, asked []*controllerpb.AskCreateTopics_
 		r.folded[metadata.Fold(t.Name)] = t.Name
 		op.Topics = append(op.Topics, made)
 		if len(t.Assignments) > 0 {
-			r.pauseBalancing(d)
+			r.pin(d, id)
 		}
 		return &controllerpb.Item{Name: t.Name, Id: id[:], Partitions: int32(len(made.Partitions)),
 			ReplicationFactor: int32(len(made.Partitions[0].Nodes))}, proto.Size(made) + 4, nil
@@ -271,7 +271,7 @@ func (r *round) createPartitions(d *decision, asked []*controllerpb.AskCreatePar
 		r.partitions += len(more.Partitions)
 		op.Topics = append(op.Topics, more)
 		if len(t.Assignments) > 0 {
-			r.pauseBalancing(d)
+			r.pin(d, have.ID)
 		}
 		item := describe(have)
 		item.Partitions = t.Count

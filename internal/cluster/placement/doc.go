@@ -70,6 +70,8 @@ type Partition struct {
 	Unsound []int32
 	// Stands says that the change was seen not to advance.
 	Stands bool
+	// Pinned says that a client has chosen the replicas. They only move off leaving nodes and full disks.
+	Pinned bool
 	// Shrinks says that the partition may lose a replica to a drain if there are too few nodes.
 	Shrinks bool
 	// Bytes is the size of a replica on disk, and Rate the bytes a second that are written to it. 0

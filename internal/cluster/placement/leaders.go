@@ -84,7 +84,7 @@ func (p *planner) evenRates() bool {
 
 // leads says whether one node is the preferred leader of a partition, and another could be.
 func leads(part *Partition, from, to *load) bool {
-	return !part.Changing && part.Nodes[0] == from.ID && slices.Contains(part.Nodes[1:], to.ID)
+	return !part.Changing && !part.Pinned && part.Nodes[0] == from.ID && slices.Contains(part.Nodes[1:], to.ID)
 }
 
 // prefer returns nodes with one of them first.

@@ -412,7 +412,7 @@ func (p *planner) spreadRacks() {
 			return
 		}
 		now := p.crowding(part.Nodes)
-		if p.stays(part) || now <= len(part.Nodes) || p.racks < 2 {
+		if part.Pinned || p.stays(part) || now <= len(part.Nodes) || p.racks < 2 {
 			continue
 		}
 		for i := len(part.Nodes) - 1; i >= 0; i-- { // the preferred leader last
@@ -514,7 +514,7 @@ func (p *planner) toEven(from, to *load) (best *Partition) {
 	for k := range p.parts {
 		part := &p.parts[k]
 		i := slices.Index(part.Nodes, from.ID)
-		if i < 0 || p.stays(part) || slices.Contains(part.Nodes, to.ID) || !to.takes(part.Bytes, targetMark) ||
+		if i < 0 || part.Pinned || p.stays(part) || slices.Contains(part.Nodes, to.ID) || !to.takes(part.Bytes, targetMark) ||
 			p.crowding(with(part.Nodes, i, to.ID)) > p.crowding(part.Nodes) {
 			continue
 		}
