@@ -5,7 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 func TestAlterAndApplyReportTheSameLosses(t *testing.T) {
@@ -75,4 +78,30 @@ func TestPruneKeepsDelayAndOrder(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestPruneKeepsTheDeadLetterQueue(t *testing.T) {
+	beside(t)
+	single(t)
+	must(t, "", "config", "alter", "group:g", "--set", config.DeadLetterTopic+"=dlq.t", "--set", config.DeadLetterCopy+"=true")
+	applied(t, "groups: []", "--prune --execute", 0, "note: group g keeps "+config.DeadLetterTopic)
+	applied(t, "groups: []", "--prune --check", 0, "note: group g keeps "+config.DeadLetterCopy)
+	applied(t, "groups: []", "--prune --execute --allow-data-loss", 0, "dlq.t -> (default)")
+}
+
+// Any broker may describe a topic, and any other may lead its partitions.
+func TestOneBrokersOverrideDoesNotHideATopicsLoss(t *testing.T) {
+	beside(t)
+	single(t)
+	must(t, "", "topic", "create", "t", "-p", "1", "-c", "retention.ms=90d")
+	must(t, "", "config", "alter", "broker:1", "--set", "log.retention.ms=-1")
+	answers(t, "topic alter t --unset retention.ms --execute=false", 1, "may delete records")
+}
+
+// The check for data loss asks every broker, while the validation needs only one.
+func TestADryRunSucceedsIfTheCheckForDataLossHangs(t *testing.T) {
+	long.Test(t)
+	beside(t)
+	singleBehindFilter(t, kmsg.DescribeConfigs, func([]byte) bool { return false })
+	answers(t, "config alter brokers --set log.retention.ms=1d --dry-run --timeout 9s", 0, "timed out brokers could be altered")
 }

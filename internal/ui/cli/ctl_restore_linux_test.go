@@ -1,13 +1,17 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
@@ -94,4 +98,42 @@ func TestEveryRestoreWarnsBeforeRetentionDeletesItsRecords(t *testing.T) {
 		}
 	}
 	answers(t, "topic restore plain --from b", 0, "keeps them plain created")
+}
+
+// A script's --password-file <(command) is a pipe, which can be read only once.
+func TestARestoreTakesItsPasswordFromAPipe(t *testing.T) {
+	long.Test(t)
+	openUnlessCovered(t, func(c *config.Node) {
+		c.Remote.URL = "file://" + t.TempDir()
+		c.Kafka[config.RemoteTaskInterval] = "1000"
+	})
+	must(t, "", "topic", "create", "t", "-p", "1")
+	must(t, "a\n", "produce", "t")
+	must(t, "", "backup", "create", "b", "--wait")
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	fmt.Fprintln(w, "open sesame")
+	w.Close()
+	answers(t, fmt.Sprintf("topic restore t --from b --as x --password-file /dev/fd/%d", r.Fd()), 0, "x created")
+}
+
+func TestAnInterruptedPreviewRestoresNothing(t *testing.T) {
+	var requests atomic.Int32
+	singleBehindFilter(t, kmsg.IncrementalAlterConfigs, func([]byte) bool { return requests.Add(1) > 1 })
+	p := run(t, bins.chronik, "topic", "restore", "t", "--from", "b", "--timeout", bound.String())
+	eventually(t, func() error {
+		if requests.Load() == 0 {
+			return errors.New("the preview has not begun")
+		}
+		return nil
+	})
+	if err := p.cmd.Process.Signal(os.Interrupt); err != nil {
+		t.Fatal(err)
+	}
+	if code, _, _ := p.code(); code == 0 || requests.Load() != 1 {
+		t.Errorf("code %d after %d requests, want a failure after the preview alone", code, requests.Load())
+	}
 }

@@ -18,9 +18,9 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
-// filterFetches passes a client's requests to a broker until the client leaves. It drops the
-// fetches that pass refuses.
-func filterFetches(client net.Conn, broker string, pass func(fetch []byte) bool) {
+// filterRequests passes a client's requests to a broker until the client leaves. It drops the
+// requests of one API that pass refuses.
+func filterRequests(client net.Conn, broker string, key kmsg.Key, pass func(request []byte) bool) {
 	defer client.Close()
 	out, err := net.Dial("tcp", broker)
 	if err != nil {
@@ -37,14 +37,14 @@ func filterFetches(client net.Conn, broker string, pass func(fetch []byte) bool)
 		if _, err := io.ReadFull(client, rest); err != nil {
 			return
 		}
-		if kmsg.Key(binary.BigEndian.Uint16(head[4:])) != kmsg.Fetch || pass(rest) {
+		if kmsg.Key(binary.BigEndian.Uint16(head[4:])) != key || pass(rest) {
 			out.Write(append(head[:], rest...))
 		}
 	}
 }
 
-// singleBehindFilter starts a node that clients reach through filterFetches.
-func singleBehindFilter(t *testing.T, pass func(fetch []byte) bool) {
+// singleBehindFilter starts a node that clients reach through filterRequests.
+func singleBehindFilter(t *testing.T, key kmsg.Key, pass func(request []byte) bool) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -54,7 +54,7 @@ func singleBehindFilter(t *testing.T, pass func(fetch []byte) bool) {
 	single(t, func(c *config.Node) { c.KafkaAddr, c.AdvertisedKafkaAddr = broker, l.Addr().String() })
 	go func() {
 		for in, err := l.Accept(); err == nil; in, err = l.Accept() {
-			go filterFetches(in, broker, pass)
+			go filterRequests(in, broker, key, pass)
 		}
 	}()
 }
@@ -65,7 +65,7 @@ func TestConsumePrintsTheRecordsOfItsProbesOnce(t *testing.T) {
 	held, release := context.WithTimeout(t.Context(), bound)
 	defer release()
 	probe := binary.BigEndian.AppendUint32(make([]byte, 8), 1<<20) // no wait, no minimum, at most 1 MiB
-	singleBehindFilter(t, func(fetch []byte) bool {
+	singleBehindFilter(t, kmsg.Fetch, func(fetch []byte) bool {
 		if !bytes.Contains(fetch, probe) {
 			<-held.Done()
 		}
@@ -91,7 +91,7 @@ func TestConsumePrintsTheRecordsOfItsProbesOnce(t *testing.T) {
 // If only the client's line to a leader fails, the metadata shows no problem.
 func TestConsumeGivesUpIfFetchesGetNoAnswer(t *testing.T) {
 	long.TestOrRace(t)
-	singleBehindFilter(t, func([]byte) bool { return false })
+	singleBehindFilter(t, kmsg.Fetch, func([]byte) bool { return false })
 	must(t, "", "topic", "create", "t", "-p", "1")
 	must(t, "a\n", "produce", "t")
 	eventually(t, func() error { // a slow machine may run out of time before the first fetch
@@ -117,7 +117,7 @@ func TestConsumeGivesUpIfFetchesGetNoAnswer(t *testing.T) {
 func TestConsumeNotesResponsesThatLackThePartition(t *testing.T) {
 	throttled, release := context.WithTimeout(t.Context(), bound)
 	defer release()
-	singleBehindFilter(t, func(fetch []byte) bool {
+	singleBehindFilter(t, kmsg.Fetch, func(fetch []byte) bool {
 		if throttled.Err() != nil {
 			return true
 		}
