@@ -33,13 +33,20 @@ func backupCommand() *cobra.Command {
 }
 
 // executeAndWait sends the cluster a command. It then calls done until that says so, or has failed for twice
-// --timeout.
-func (o *options) executeAndWait(cmd *cobra.Command, what adminapi.BucketCommand, done func(context.Context, *session) (bool, error)) error {
+// --timeout. confirm, if it is not nil, runs first, and its error stops the command.
+func (o *options) executeAndWait(cmd *cobra.Command, what adminapi.BucketCommand,
+	confirm func(context.Context, *session) error, done func(context.Context, *session) (bool, error),
+) error {
 	s, ctx, end, err := o.open(cmd, true, kgo.RequestTimeoutOverhead(min(max(o.timeout, 10*time.Second), 15*time.Minute)))
 	if err != nil {
 		return err
 	}
 	defer end()
+	if confirm != nil {
+		if err := confirm(ctx, s); err != nil {
+			return err
+		}
+	}
 	limited, cancel := context.WithTimeout(ctx, o.timeout)
 	err = s.Execute(limited, what)
 	if cancel(); err != nil {
@@ -67,7 +74,7 @@ func backupCreate(o *options) *cobra.Command {
 			if err := objformat.CheckBackupName(args[0]); err != nil {
 				return err
 			}
-			return o.executeAndWait(cmd, adminapi.BucketCommand{Create: args[0]}, func(ctx context.Context, s *session) (bool, error) {
+			return o.executeAndWait(cmd, adminapi.BucketCommand{Create: args[0]}, nil, func(ctx context.Context, s *session) (bool, error) {
 				if !wait {
 					fmt.Fprintf(s.errs, "backup %s has begun; chronik backup list shows when it is done\n", args[0])
 					return true, nil
@@ -261,11 +268,8 @@ func topicRestore(o *options) *cobra.Command {
 				what.Configs[name] = *value
 			}
 			name := cmp.Or(what.As, what.Restore)
-			confirm := o.run(func(ctx context.Context, s *session, _ []string) error { return s.mayRestore(ctx, what, &do) })
-			if err := confirm(cmd, args); err != nil {
-				return err
-			}
-			return o.executeAndWait(cmd, what, func(ctx context.Context, s *session) (bool, error) {
+			confirm := func(ctx context.Context, s *session) error { return s.mayRestore(ctx, what, &do) }
+			return o.executeAndWait(cmd, what, confirm, func(ctx context.Context, s *session) (bool, error) {
 				if !wait {
 					fmt.Fprintf(s.errs, "%s created; each partition serves clients once it has its records\n", name)
 					return true, nil
@@ -285,11 +289,15 @@ func topicRestore(o *options) *cobra.Command {
 // must not begin. A failed preview does not stop it, because even a damaged backup is worth restoring.
 func (s *session) mayRestore(ctx context.Context, what adminapi.BucketCommand, do *consent) error {
 	const advice = "a restore with -c retention.ms=-1 -c retention.bytes=-1 keeps them"
-	expiring, err := s.PreviewRestore(ctx, what)
+	limited, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	expiring, err := s.PreviewRestore(limited, what)
 	for _, e := range expiring {
 		s.warn(e.String() + "; " + advice)
 	}
 	switch {
+	case ctx.Err() != nil:
+		return errors.New("interrupted: nothing was restored")
 	case do.given && !do.yes:
 		if err == nil && len(expiring) == 0 {
 			s.note("retention would keep the restored records")
