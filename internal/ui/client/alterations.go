@@ -40,7 +40,10 @@ func (s *Cluster) Alterations(ctx context.Context, edits []kadm.AlterConfig, nam
 		all := Described(t.Configs)
 		defaults := all.layers()
 		have := all.From(kmsg.ConfigSourceDynamicTopicConfig)
-		losses := dataloss.Topic(defaults.Topic(have), defaults.Topic(afterEdits(have, edits, all.value)))
+		next := afterEdits(have, edits, all.value)
+		losses := dataloss.Topic(defaults.Topic(have), defaults.Topic(next))
+		defaults.Broker = nil // The other brokers lack the overrides of the one that has responded.
+		maps.Copy(losses, dataloss.Topic(defaults.Topic(have), defaults.Topic(next)))
 		rows = append(rows, alterations(t.ResourceName, edits, all.value, losses)...)
 	}
 	return rows, err
