@@ -46,7 +46,7 @@ func applyCommand() *cobra.Command {
 	f.BoolVar(&a.execute, "execute", false, "make the changes")
 	f.BoolVar(&a.check, "check", false, "fail if there is a difference")
 	f.BoolVar(&a.prune, "prune", false, "also remove the configs, users, ACLs and quotas that the file's sections lack")
-	f.BoolVar(&a.loseData, string(clusterfile.LosesData), false, "allow changes that lose data, such as a shorter retention, and let --prune remove a group's delay and order")
+	f.BoolVar(&a.loseData, string(clusterfile.LosesData), false, "allow changes that lose data, such as a shorter retention, and let --prune remove a group's delay, order and dead-letter queue")
 	f.BoolVar(&a.moveKeys, string(clusterfile.MovesKeys), false, "allow more partitions, after which keys map to other partitions")
 	cmd.MarkFlagsMutuallyExclusive("execute", "check")
 	_ = cmd.MarkFlagRequired("file") // The flag exists.
