@@ -52,8 +52,8 @@ func checkOwner(o ownership) error {
 		return copiedError(o.owner)
 	case slices.Contains(o.marks, o.owner.Recovered(o.incarnation)):
 		// This does not stop the node, because a recovery drill with the original's URL writes the note too.
-		return fmt.Errorf("%w: stop this node, and start it with an empty --data-dir; "+
-			"if the recovery was a drill or a mistake, stop its nodes for good, and then delete the object %s",
+		return fmt.Errorf("%w: after a real recovery, start this node with an empty --data-dir, but NOT after a drill or a mistake: "+
+			"stop the recovered nodes for good, and then delete the object %s",
 			errRecovered, objformat.Owners+o.owner.Recovered(o.incarnation))
 	}
 	return nil
