@@ -41,7 +41,7 @@ func newBalanced(t *testing.T, nodes int, topics ...NewTopic) *balanced {
 	})
 	b.c = fc.ctl(1)
 	mustCreate(t, b.c, topics...)
-	b.c.orderedAt.Store(nil) // The topics count as old, even those with an explicit assignment.
+	clear(b.c.pins.until) // The topics count as old, even those with an explicit assignment.
 	return b
 }
 
@@ -366,28 +366,29 @@ func TestAFullDiskGetsNothingWhileItsReportIsMissing(t *testing.T) {
 	}
 }
 
-func TestAnExplicitAssignmentPausesBalancing(t *testing.T) {
+func TestAnExplicitAssignmentPausesBalancingOfItsTopic(t *testing.T) {
 	topic := []NewTopic{placed("new", 12, 1, 2, 3)}
 	more := []NewPartitions{{Name: "t", Count: 24, Assignments: topic[0].Assignments}}
-	unassigned := []NewTopic{{Name: "new", Partitions: 1, ReplicationFactor: 3}}
-	invalid := []NewTopic{placed("new", 1, 1, 2, 9)}
+	unassigned := []NewPartitions{{Name: "t", Count: 13}}
+	invalid := []NewPartitions{{Name: "t", Count: 13, Assignments: [][]int32{{1, 2, 9}}}}
 	ctx := testContext(t)
 	for _, c := range []struct {
 		name    string
 		request func(*Controller)
+		topic   string
 		pauses  bool
 	}{
-		{"a new topic", func(c *Controller) { c.CreateTopics(ctx, topic, false) }, true},
-		{"more partitions", func(c *Controller) { c.CreatePartitions(ctx, more, false) }, true},
-		{"a dry run", func(c *Controller) { c.CreateTopics(ctx, topic, true) }, false},
-		{"a rejected assignment", func(c *Controller) { c.CreateTopics(ctx, invalid, false) }, false},
-		{"no assignment", func(c *Controller) { c.CreateTopics(ctx, unassigned, false) }, false},
+		{"a new topic", func(c *Controller) { c.CreateTopics(ctx, topic, false) }, "new", true},
+		{"more partitions", func(c *Controller) { c.CreatePartitions(ctx, more, false) }, "t", true},
+		{"a dry run", func(c *Controller) { c.CreatePartitions(ctx, more, true) }, "t", false},
+		{"a rejected assignment", func(c *Controller) { c.CreatePartitions(ctx, invalid, false) }, "t", false},
+		{"no assignment", func(c *Controller) { c.CreatePartitions(ctx, unassigned, false) }, "t", false},
 	} {
 		b := newBalanced(t, 3, placed("t", 12, 1, 2, 3))
 		reorders := func() bool {
 			b.run()
-			for _, ref := range b.c.machine.Image().Groups.All() {
-				if len(ref.Topic.Partitions) > 1 && ref.Partition.Nodes()[0] != 1 {
+			for _, p := range b.c.machine.Image().Topics.At(c.topic).Partitions[:12] {
+				if p.Nodes()[0] != 1 {
 					return true
 				}
 			}
@@ -401,5 +402,33 @@ func TestAnExplicitAssignmentPausesBalancing(t *testing.T) {
 		if !reorders() {
 			t.Errorf("%s: balancing does not resume", c.name)
 		}
+	}
+}
+
+// An application creates a topic with an explicit assignment every few minutes.
+func TestAnExplicitAssignmentDoesNotPauseOtherTopics(t *testing.T) {
+	b := newBalanced(t, 2, placed("t", 8, 1))
+	mustCreate(t, b.c, placed("new", 2, 1))
+	if b.run() == 0 {
+		t.Error("no replica moves to the empty node")
+	}
+	for _, p := range b.c.machine.Image().Topics.At("new").Partitions {
+		if p.Nodes()[0] != 1 {
+			t.Errorf("new-%d has moved to %v", p.Index, p.Nodes())
+		}
+	}
+}
+
+func TestAnExplicitAssignmentDoesNotKeepADiskFull(t *testing.T) {
+	b := newBalanced(t, 2)
+	mustCreate(t, b.c, placed("t", 8, 2))
+	var use Usage
+	use.Add(b.clk.Now(), map[int32]*gossip.Report{2: b.reportOf(1000, 200, 100)})
+	for range 2 {
+		b.clk.ahead.Add(int64(restInterval))
+		b.step(use)
+	}
+	if n := b.held()[1]; n != 1 {
+		t.Errorf("%d partitions leave the full disk, want 1", n)
 	}
 }

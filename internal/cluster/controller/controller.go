@@ -126,7 +126,7 @@ type Config struct {
 	// Settling is how long the set of live nodes must be stable before partitions are rebalanced. Default 10 s.
 	Settling time.Duration
 	// ManualMovePause is how long automatic balancing pauses after an operator starts a
-	// reassignment. Default 10 min.
+	// reassignment, and how long a topic keeps an explicit assignment. Default 10 min.
 	ManualMovePause time.Duration
 	// Timeout bounds a request whose context has no deadline. Default 30 s.
 	Timeout time.Duration
@@ -151,7 +151,8 @@ type Controller struct {
 
 	answers lastAnswers // Step alone uses them
 
-	orderedAt atomic.Pointer[time.Time] // when a client has last assigned replicas; nil if never
+	orderedAt atomic.Pointer[time.Time] // when a client has last ordered moves; nil if never
+	pins      pins
 
 	// The goroutine that calls Grow and Balance alone uses these.
 	growth    growth
