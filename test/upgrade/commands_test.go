@@ -293,7 +293,7 @@ func commands(t *testing.T, b *build, path []string) map[string][]string {
 		t.Fatalf("chronik %s --help (%s): %v\n%s", strings.Join(path, " "), b.name, err, out)
 	}
 	help := string(out)
-	_, list, group := strings.Cut(help, "Available Commands:")
+	_, list, group := strings.Cut(help, " Commands:\n")
 	if !group {
 		var flags []string
 		for _, m := range listedFlag.FindAllStringSubmatch(help, -1) {
@@ -302,7 +302,7 @@ func commands(t *testing.T, b *build, path []string) map[string][]string {
 		return map[string][]string{strings.Join(path, " "): flags}
 	}
 	all := map[string][]string{}
-	list, _, _ = strings.Cut(list, "\n\n")
+	list, _, _ = strings.Cut(list, "\nFlags:")
 	for _, m := range listedCommand.FindAllStringSubmatch(list, -1) {
 		if path == nil && m[1] == "help" {
 			continue

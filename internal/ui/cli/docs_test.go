@@ -23,7 +23,11 @@ func TestDocs(t *testing.T) {
 		for _, c := range cmd.Commands() {
 			if c.Runnable() && !c.HasSubCommands() && !c.Hidden {
 				use := strings.TrimSuffix(c.UseLine(), " [flags]")
-				fmt.Fprintf(&table, "| `%s` | %s |\n", strings.ReplaceAll(use, "|", "\\|"), c.Short)
+				action := c.Short
+				for _, alias := range aliases[c.CommandPath()] {
+					action += " (alias `" + alias + "`)"
+				}
+				fmt.Fprintf(&table, "| `%s` | %s |\n", strings.ReplaceAll(use, "|", "\\|"), action)
 			}
 			add(c)
 		}

@@ -48,6 +48,8 @@ func rootCommand(code *int, more ...*cobra.Command) *cobra.Command {
 	root.AddCommand(more...)
 	addNodeCommands(root, code)
 	strict(root)
+	addAliases(root)
+	organizeHelp(root)
 	return root
 }
 

@@ -26,6 +26,19 @@ type serverFlags struct {
 	container      *kafkaenv.Container
 }
 
+// serverSections group the server's flags in --help.
+var serverSections = []helpSection{
+	{"Node and Cluster", "node-id data-dir rack peers raft-addr advertised-raft-addr election-timeout heartbeat-interval"},
+	{"Listeners", "kafka-addr advertised-kafka-addr one-address admin-addr schema-registry-addr http-addr"},
+	{"TLS, Authentication and Authorization", "certs-dir client-ca peer-tls peer-names certificate-names bootstrap-user-file " +
+		"console-access metrics-access metrics-token-file schema-registry-access http-access trust-local"},
+	{"Topic Defaults and Broker Configs", "auto-create-topics num-partitions replication-factor kafka-config kafka-env"},
+	{"Tiered Storage, Backups and Cluster Links", "remote-url restore restore-from take-over links-dir"},
+	{"Logging", "log-level log-format audit-log"},
+	{"Resource Limits", "memory-limit request-memory remote-memory max-request-bytes max-connections max-connections-per-addr " +
+		"idle-timeout max-open-files wal-file-bytes wal-max-bytes wal-cache-bytes"},
+}
+
 const flagsHelp = "(--help lists the flags)"
 
 // parseServer reads the command line. Each mistake in it becomes a problem of the configuration, so
@@ -36,6 +49,10 @@ func parseServer(args []string, stderr io.Writer) (f serverFlags, err error) {
 	for {
 		f = serverFlags{cfg: config.Default(), fs: pflag.NewFlagSet("chronik-server", pflag.ContinueOnError)}
 		f.fs.SetOutput(stderr)
+		f.fs.Usage = func() {
+			fmt.Fprintln(stderr, "Usage of chronik-server:")
+			printFlags(stderr, f.fs, serverSections...)
+		}
 		f.fs.SortFlags = false
 		config.Flags(f.fs, f.cfg)
 		f.fs.BoolVar(&f.check, "check", false,

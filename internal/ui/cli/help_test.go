@@ -1,0 +1,46 @@
+package cli
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestEachAliasLeadsToItsCommand(t *testing.T) {
+	root := rootCommand(new(int))
+	for path, names := range aliases {
+		for _, alias := range names {
+			words := strings.Fields(path)[1:]
+			words[len(words)-1] = alias
+			if cmd, _, err := root.Find(words); err != nil || cmd.CommandPath() != path {
+				t.Errorf("%v leads to %q (%v), want %q", words, cmd.CommandPath(), err, path)
+			}
+		}
+	}
+}
+
+func TestHelpHasSections(t *testing.T) {
+	entry := regexp.MustCompile(`(?m)^ +(?:-\w, )?(?:--)?([a-z-]+)`)
+	for command, sections := range map[string][]helpSection{
+		"":           commandSections,
+		"consume":    {connectionSection},
+		"group seek": {connectionSection},
+		"server":     append([]helpSection{{"Flags", "check config version"}}, serverSections...),
+	} {
+		var help strings.Builder
+		Main(strings.Fields(command+" --help"), &help, &help)
+		for _, s := range sections {
+			_, text, _ := strings.Cut(help.String(), "\n"+s.title+":\n")
+			text, _, _ = strings.Cut(text, "\n\n")
+			var got []string
+			for _, m := range entry.FindAllStringSubmatch(text, -1) {
+				got = append(got, m[1])
+			}
+			slices.Sort(got)
+			if want := slices.Sorted(strings.FieldsSeq(s.names)); !slices.Equal(got, want) {
+				t.Errorf("chronik %s --help lists %v under %s, want %v", command, got, s.title, want)
+			}
+		}
+	}
+}
