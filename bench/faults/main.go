@@ -43,7 +43,7 @@ type row struct {
 	run  func(context.Context, *lab) error
 }
 
-var tables = map[string]table{"sick": sickTable(), "vanished": vanishedTable(), "zones": zonesTable()}
+var tables = map[string]table{"sick": degradedTable(), "vanished": vanishedTable(), "zones": zonesTable()}
 
 // options are the flags.
 type options struct {

@@ -82,7 +82,7 @@ const (
 	maxAuditName   = 256
 	maxAuditReason = 512
 	// maxSummaries bounds the lines of a minute that say how many lines were omitted.
-	maxSums = 20
+	maxSummaries = 20
 )
 
 // auditMinute holds the decisions of a minute, which begins with the first attempt.
@@ -221,12 +221,12 @@ func (a *Audit) turn(d decision) {
 	lacks := func(c *auditClient) int { return c.repeated + c.omitted }
 	short := slices.DeleteFunc(slices.Sorted(maps.Keys(m.clients)), func(who string) bool { return lacks(m.clients[who]) == 0 })
 	slices.SortStableFunc(short, func(x, y string) int { return lacks(m.clients[y]) - lacks(m.clients[x]) })
-	if len(short) > maxSums {
+	if len(short) > maxSummaries {
 		rest := &auditClient{}
-		for _, who := range short[maxSums-1:] {
+		for _, who := range short[maxSummaries-1:] {
 			rest.repeated, rest.omitted = rest.repeated+m.clients[who].repeated, rest.omitted+m.clients[who].omitted
 		}
-		short = append(short[:maxSums-1], "others")
+		short = append(short[:maxSummaries-1], "others")
 		m.clients["others"] = rest
 	}
 	for _, who := range short {

@@ -77,7 +77,7 @@ func TestStrangersCannotFillTheLog(t *testing.T) {
 	out.Reset()
 	a.Flush()
 	sums := out.String()
-	if lines := strings.Count(sums, "\n"); lines > maxSums ||
+	if lines := strings.Count(sums, "\n"); lines > maxSummaries ||
 		!strings.Contains(sums, fmt.Sprintf("message=\"a login was refused\" repeated=0 omitted=%d client=10.0.0.0\n", 2*each+1)) {
 		t.Errorf("%d lines: %s", lines, sums)
 	}

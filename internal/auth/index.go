@@ -37,16 +37,16 @@ type run struct {
 
 // grants holds the operations that a pattern's ACLs allow and deny for one principal.
 type grants struct {
-	everywhere verdict
-	from       map[netip.Addr]verdict // for single hosts
+	everywhere aclEffect
+	from       map[netip.Addr]aclEffect // for single hosts
 }
 
 // aclEffect holds the operations that ACLs allow, and those that they deny.
-type verdict struct {
+type aclEffect struct {
 	allow, deny Operations
 }
 
-func (v verdict) and(w verdict) verdict { return verdict{v.allow | w.allow, v.deny | w.deny} }
+func (v aclEffect) and(w aclEffect) aclEffect { return aclEffect{v.allow | w.allow, v.deny | w.deny} }
 
 // granted returns the operations that an ACL concerns. A principal that is allowed to read, write,
 // delete or alter a resource may also describe it, and one that may alter its configs may describe
@@ -240,16 +240,16 @@ func appendRuns(r rules, acls []ACL) rules {
 func newRun(acls []ACL) *run {
 	r := &run{acls: acls, by: map[Principal]grants{}}
 	for _, a := range acls {
-		v := verdict{allow: a.granted()}
+		v := aclEffect{allow: a.granted()}
 		if a.Permission == Deny {
-			v = verdict{deny: v.allow}
+			v = aclEffect{deny: v.allow}
 		}
 		g := r.by[a.Principal]
 		if a.Host == Wildcard {
 			g.everywhere = g.everywhere.and(v)
 		} else if host := a.addr(); host.IsValid() {
 			if g.from == nil {
-				g.from = map[netip.Addr]verdict{}
+				g.from = map[netip.Addr]aclEffect{}
 			}
 			g.from[host] = g.from[host].and(v)
 		}
@@ -259,8 +259,8 @@ func newRun(acls []ACL) *run {
 }
 
 // of returns the combined effect of the rules for a principal at a host.
-func (r rules) of(p Principal, host netip.Addr) verdict {
-	var v verdict
+func (r rules) of(p Principal, host netip.Addr) aclEffect {
+	var v aclEffect
 	for _, who := range [...]Principal{p, Everyone} {
 		g, ok := r.runOf(who).by[who]
 		if !ok {
@@ -276,7 +276,7 @@ func (r rules) of(p Principal, host netip.Addr) verdict {
 
 // find returns the combined effect of all ACLs on a resource, and whether an ACL for any principal
 // covers it.
-func (s *ACLs) find(p Principal, host netip.Addr, kind ResourceType, name string) (v verdict, covered bool) {
+func (s *ACLs) find(p Principal, host netip.Addr, kind ResourceType, name string) (v aclEffect, covered bool) {
 	s.each(kind, name, func(r rules) {
 		v, covered = v.and(r.of(p, host)), true
 	})

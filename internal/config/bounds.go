@@ -31,7 +31,7 @@ func widen(t *Table) *Table {
 	for _, k := range kafkaDefs() {
 		if k.kind == t.kind && slices.Contains(widened, k.Name) {
 			d := t.index[k.Name]
-			d.obeyed = &bounds{d.Min, d.Max}
+			d.supported = &bounds{d.Min, d.Max}
 			d.Min, d.Max = k.Min, k.Max
 		}
 	}
@@ -41,17 +41,17 @@ func widen(t *Table) *Table {
 // InForce returns the effective value if the config is set to value. The two differ only for a valid
 // number outside the supported range.
 func (d *Def) InForce(value string) string {
-	if d.obeyed == nil {
+	if d.supported == nil {
 		return value
 	}
 	f, _ := strconv.ParseFloat(strings.TrimSpace(value), 64)
 	switch {
-	case f >= d.obeyed.least && f <= d.obeyed.most, d.Validate(value) != nil:
+	case f >= d.supported.least && f <= d.supported.most, d.Validate(value) != nil:
 		return value
-	case f > d.obeyed.most, d.Name == CleanerRate: // a negative rate sets no limit
-		return number(d.obeyed.most)
+	case f > d.supported.most, d.Name == CleanerRate: // a negative rate sets no limit
+		return number(d.supported.most)
 	}
-	return number(d.obeyed.least)
+	return number(d.supported.least)
 }
 
 // InForce returns a copy of set with the effective values.

@@ -93,7 +93,7 @@ type Def struct {
 	// Min and Max bound numbers, both inclusive.
 	Min, Max float64
 	// supported, if set, is the range to which values between Min and Max are clamped (see InForce).
-	obeyed *bounds
+	supported *bounds
 	// OneOf, if set, lists all accepted values of a String or of the elements of a List.
 	OneOf []string
 	// anyCase accepts a String's values in upper and lower case.

@@ -75,8 +75,8 @@ func accepts(d *Def) string {
 	if d.Type == Boolean && d.check == nil {
 		return ""
 	}
-	if d.obeyed != nil && d.Name != CleanerRate {
-		obeyed := Def{Type: d.Type, Min: d.obeyed.least, Max: d.obeyed.most}
+	if d.supported != nil && d.Name != CleanerRate {
+		obeyed := Def{Type: d.Type, Min: d.supported.least, Max: d.supported.most}
 		return obeyed.Valid() + " [or beyond](#numbers-beyond-the-bounds)"
 	}
 	return d.Valid()

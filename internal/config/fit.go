@@ -17,7 +17,7 @@ const (
 	// baseMemory is the memory that a node needs outside its limits: code, indexes, stacks.
 	baseMemory = 56 << 20
 	// steadyMemory is baseMemory plus uncollected garbage.
-	everydayMemory = 80 << 20
+	steadyMemory = 80 << 20
 	// MinMemory is the least memory that a node runs with.
 	MinMemory = 256 << 20
 	// leastInflateMemory is enough to decompress the batches that client libraries send at their
@@ -175,7 +175,7 @@ func (n *Node) memoryNeeded() (total int64, parts string) {
 // because the collector does not count it.
 func (n *Node) MemoryGoal(held, live int64) int64 {
 	// half of live for memory outside the heap
-	goal := max(everydayMemory+n.Limits.RequestMemory+n.Limits.WALCacheBytes+remoteMemory(n)+held, everydayMemory+live*5/2)
+	goal := max(steadyMemory+n.Limits.RequestMemory+n.Limits.WALCacheBytes+remoteMemory(n)+held, steadyMemory+live*5/2)
 	if n.Limits.MemoryLimit > 0 {
 		goal = min(goal, n.mostGoal())
 	}
@@ -194,7 +194,7 @@ const (
 )
 
 // ReplicaCapacity returns how many partition replicas fit into half of the node's memory.
-func (n *Node) Room() int {
+func (n *Node) ReplicaCapacity() int {
 	if n.Limits.MemoryLimit <= 0 {
 		return math.MaxInt
 	}

@@ -97,12 +97,14 @@ func (n *Node) Ports() (ports []Port) {
 
 // AllowsUnauthenticatedPeers reports whether any process that reaches the peer port can join the
 // cluster through this node.
-func (n *Node) AdmitsStrangers() bool { return admitsStrangers(n.Ports()) }
+func (n *Node) AllowsUnauthenticatedPeers() bool { return allowsUnauthenticatedPeers(n.Ports()) }
 
 // AllowsUnauthenticatedPeers is like the method of Node, for the NodePorts that a node has reported.
-func AdmitsStrangers(ports string) bool { return admitsStrangers(ParsePorts(ports)) }
+func AllowsUnauthenticatedPeers(ports string) bool {
+	return allowsUnauthenticatedPeers(ParsePorts(ports))
+}
 
-func admitsStrangers(ports []Port) bool {
+func allowsUnauthenticatedPeers(ports []Port) bool {
 	for _, p := range ports {
 		if p.Name == PeerPort && p.Who == ForEveryone {
 			return true

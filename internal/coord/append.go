@@ -114,11 +114,11 @@ func (s *Shard) appended(began *run, base int64, err error, then func(base int64
 		dropped(droppedError(err))
 	case errors.Is(err, multiraft.ErrUnknownOutcome):
 		s.logger.Warn("loading a coordinator's partition again: the outcome of a write is unknown", "error", err)
-		futile := began.confirmed.last.Load() == 0
-		if futile && s.futile { // A State may write as soon as it is loaded, so reloads need a backoff.
+		noProgress := began.confirmed.last.Load() == 0
+		if noProgress && s.noProgress { // A State may write as soon as it is loaded, so reloads need a backoff.
 			s.loadAfter = s.runtime.Now() + loadPause
 		}
-		s.futile = futile
+		s.noProgress = noProgress
 		s.Reload()
 		dropped(droppedError(err))
 	default:

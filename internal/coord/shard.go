@@ -26,16 +26,16 @@ type Shard struct {
 	inbox   []func()
 
 	// The rest is guarded by mu.
-	mu        sync.Mutex
-	closed    bool
-	run       *run // nil while the replica does not lead
-	appending int  // appends that have not completed, of this run and of earlier ones
-	replies   []func()
-	timers    timers
-	alarm     alarm
-	retryLoad Timer
-	loadAfter time.Duration // no load begins earlier
-	futile    bool          // a write ended the last run before any write had a known outcome
+	mu         sync.Mutex
+	closed     bool
+	run        *run // nil while the replica does not lead
+	appending  int  // appends that have not completed, of this run and of earlier ones
+	replies    []func()
+	timers     timers
+	alarm      alarm
+	retryLoad  Timer
+	loadAfter  time.Duration // no load begins earlier
+	noProgress bool          // a write ended the last run before any write had a known outcome
 }
 
 // run is the lifetime of one State, from its creation until it is dropped. A callback remembers the

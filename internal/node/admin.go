@@ -115,11 +115,11 @@ func (i identities) ByToken(ctx context.Context, token string) (auth.Principal, 
 }
 
 // refusedBy returns a function that lists the authentication methods which the console rejects under cfg.
-func (i identities) refusedBy(cfg *config.Node) func() httpserver.Proofs {
-	return func() httpserver.Proofs {
+func (i identities) refusedBy(cfg *config.Node) func() httpserver.AuthMethods {
+	return func() httpserver.AuthMethods {
 		certificates, passwords := cfg.ConsoleTakes(!i.tokensOnly())
 		tokens := cfg.ConsoleTakesTokens(i.mechanismsSet())
-		return httpserver.Proofs{Certificates: !certificates, Passwords: !passwords, Tokens: !tokens}
+		return httpserver.AuthMethods{Certificates: !certificates, Passwords: !passwords, Tokens: !tokens}
 	}
 }
 

@@ -42,14 +42,14 @@ func (c *Core) preferLeaders() {
 
 // report describes this node's disk and replicas.
 func (c *Core) report() *gossip.Report {
-	r := &gossip.Report{Unsound: c.reconciler.Unopened(), Hangs: c.raft.LogHangs()}
+	r := &gossip.Report{Unhealthy: c.reconciler.Unopened(), Hangs: c.raft.LogHangs()}
 	if size, free, err := (dataDir{c.env.FS, c.cfg.DataDir}).Space(); err == nil {
 		r.DiskSize, r.DiskFree = size, free
 	}
 	for _, p := range c.partitions.Partitions() {
 		r.Replicas = append(r.Replicas, gossip.ReplicaReport{RaftGroup: p.Group(), Bytes: uint64(p.Size()), Written: uint64(p.Written())})
 		if replica, ok := c.raft.Group(p.Group()); ok && replica.Fenced() || len(p.Damage()) > 0 {
-			r.Unsound = append(r.Unsound, p.ReplicaID())
+			r.Unhealthy = append(r.Unhealthy, p.ReplicaID())
 		}
 	}
 	return r

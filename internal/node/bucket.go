@@ -91,7 +91,9 @@ func (t *tiers) forPartitions(c *Core) *partition.Bucket {
 	return &partition.Bucket{
 		Cache:  t.caches[0],
 		Usable: func() bool { return t.tier.BucketState().Err == nil },
-		Tight:  func() bool { return c.space.Room(tightDisk*cmp.Or(c.tune.Reserve, diskspace.Reserve), false) != nil },
+		Tight: func() bool {
+			return c.space.CheckCapacity(tightDisk*cmp.Or(c.tune.Reserve, diskspace.Reserve), false) != nil
+		},
 		Restored: func() {
 			c.coordinator.Wake()
 			c.Registry.Wake()
@@ -196,7 +198,7 @@ func (c *Core) registerBucket(reg prometheus.Registerer) {
 	if t != nil {
 		client = t.clients[0]
 	}
-	var last remembered[adminapi.BucketStatus]
+	var last cachedValue[adminapi.BucketStatus]
 	gauge := func(name, help string, of func(adminapi.BucketStatus) int64) {
 		metrics{reg: reg}.gauge(name, help, func() float64 {
 			return float64(of(last.get(c.env.Clock, time.Second, func() (st adminapi.BucketStatus) {

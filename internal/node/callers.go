@@ -107,7 +107,7 @@ const listenFirst = 3 * time.Second
 // mayBootstrapAlone keeps an empty node without --peers from bootstrapping a second cluster. It may be the
 // first node of a cluster that has grown since, and then the others keep trying to connect. The directory
 // remembers that, because a service manager repeats the start until one succeeds.
-func (p *peers) mayFoundAlone() error {
+func (p *peers) mayBootstrapAlone() error {
 	n, id := p.node, p.node.formation.Identity()
 	other := func(m config.Peer) bool { return m.ID != n.cfg.ID() }
 	if n.server == nil || id.Member() || slices.ContainsFunc(n.cfg.Members(), other) {

@@ -166,7 +166,7 @@ func (c *Core) partitionLimits() partition.Limits {
 	// retention by a whole round.
 	return partition.Limits{
 		MaintenanceInterval: interval, RetentionInterval: max(check-interval/2, 0), ProducerBytes: c.cfg.Limits.ProducerMemory,
-		AgendaBytes: c.cfg.Limits.MemoryLimit / 16,
+		ScheduleBytes: c.cfg.Limits.MemoryLimit / 16,
 	}
 }
 

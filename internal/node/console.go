@@ -81,13 +81,13 @@ func (n *Node) Reaches(node int32) error {
 func (n *Node) ConsoleAccess() string { return n.cfg.ConsoleFor() }
 
 // consoleData gives the console the information that the Kafka protocol does not expose.
-type pageFacts struct {
+type consoleData struct {
 	of      *Node
 	history history.Recorder
 }
 
 // ClientAddr returns the address that the node advertises on its first listener.
-func (f *pageFacts) ClientAddr() string {
+func (f *consoleData) ClientAddr() string {
 	n := f.of
 	if c := n.core.Load(); c != nil {
 		if me := c.metadata.Image().Nodes[n.ID()]; me != nil {
@@ -102,7 +102,7 @@ func (f *pageFacts) ClientAddr() string {
 }
 
 // History returns the last hour of all nodes, as history.Gather does. The node must be ready.
-func (f *pageFacts) History(ctx context.Context, q history.Query) (_ history.Answer, lacking []int32) {
+func (f *consoleData) History(ctx context.Context, q history.Query) (_ history.Answer, lacking []int32) {
 	n := f.of
 	nodes := slices.Sorted(maps.Keys(n.core.Load().metadata.Image().Nodes))
 	return history.Gather(ctx, q, nodes, func(ctx context.Context, id int32, body []byte) ([]byte, error) {

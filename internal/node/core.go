@@ -190,10 +190,10 @@ func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 	c.memory.report = env.CleanerMemory
 	c.openClock()
 	env.Clock = c.env.Clock
-	if err := c.foundAgain(ctx); err != nil {
+	if err := c.rebootstrap(ctx); err != nil {
 		return nil, err
 	}
-	place, err := reconcile.FindPlace(ctx, env.Identity, env.WAL, c.join)
+	place, err := reconcile.FindMembership(ctx, env.Identity, env.WAL, c.join)
 	if err != nil {
 		return nil, err
 	}

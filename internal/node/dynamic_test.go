@@ -67,9 +67,9 @@ func dynamicProbes(n *testNode) map[string]struct {
 		config.CleanerMapBytes:                {"7777", func() any { return core.cleanerSettings().MapBytes }},
 		config.CleanerStepBytes:               {"777", func() any { return core.cleanerSettings().StepBytes }},
 		config.CleanerBackoff:                 {"777", func() any { return core.cleanerSettings().Backoff }},
-		config.SickNodeDetection:              {"false", func() any { return core.sickThreshold() }},
+		config.SickNodeDetection:              {"false", func() any { return core.degradedThreshold() }},
 		config.ClockJumpDelay:                 {"777", func() any { return core.clockJumpDelay() }},
-		config.SickNodeDelay:                  {"777", func() any { return core.sickThreshold() }},
+		config.SickNodeDelay:                  {"777", func() any { return core.degradedThreshold() }},
 		config.DefaultLeaderRacks: {"a", func() any {
 			return len(core.balancer.LeaderRacks(core.metadata.Image(), core.metadata.Image().Topics.At("t")))
 		}},

@@ -307,8 +307,8 @@ func TestAFullDiskAtTopicsRefusesWrites(t *testing.T) {
 	n.start()
 	createTopics(t, client(t, []*testNode{n}), 1, 1, "orders")
 	space := n.core.Load().space
-	if space.Writable() == nil || space.Room(1, false) == nil {
-		t.Errorf("writes: %v, copies: %v", space.Writable(), space.Room(1, false))
+	if space.Writable() == nil || space.CheckCapacity(1, false) == nil {
+		t.Errorf("writes: %v, copies: %v", space.Writable(), space.CheckCapacity(1, false))
 	}
 	if _, text := get(t, "http://"+n.AdminAddr()+"/metrics"); !strings.Contains(text, "chronik_disk_free_bytes 1000\n") {
 		t.Error("the metrics show another disk")

@@ -72,11 +72,11 @@ func (r topicRules) Faults(ctx context.Context, t *metadata.Topic, batch []byte)
 	if faults := r.c.partitions.Faults(batch, &cfg); len(faults) > 0 || !guard.Applies(t) {
 		return faults, nil
 	}
-	verdict, err := guard.Check(t, batch, func(claims []guard.Claim) ([]guard.Claim, error) {
+	validation, err := guard.Check(t, batch, func(claims []guard.Claim) ([]guard.Claim, error) {
 		return r.c.Registry.Deny(ctx, claims, request.RemoteGrace)
 	})
 	if err != nil {
 		return nil, err
 	}
-	return verdict.Faults, nil
+	return validation.Faults, nil
 }

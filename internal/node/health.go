@@ -28,14 +28,14 @@ const (
 
 // The log messages about the partitions of the cluster.
 const (
-	allSound    = "all partitions have a leader and are fully replicated again"
-	someLack    = "partitions are under-replicated: another failure may make them unavailable"
-	someStopped = "partitions have no leader: clients can't use them"
+	allHealthy          = "all partitions have a leader and are fully replicated again"
+	someUnderReplicated = "partitions are under-replicated: another failure may make them unavailable"
+	someOffline         = "partitions have no leader: clients can't use them"
 )
 
 // partitionHealth caches the latest health summary of the cluster's partitions.
 type partitionHealth struct {
-	remembered[gossip.Health]
+	cachedValue[gossip.Health]
 	created newGroups
 }
 
@@ -73,18 +73,18 @@ func (h *partitionHealth) of(c *Core) gossip.Health {
 // notes returns the problems of the node or the cluster that do not keep the node from serving
 // clients, one a line.
 func (n *Node) notes(names bool) string {
-	return n.certs.expired() + n.suffering(names)
+	return n.certs.expired() + n.unhealthyPartitions(names)
 }
 
 // unhealthyPartitions describes the under-replicated and offline partitions as readable lines. It only counts
 // them unless names is true. The result is empty if there are none, or if the node has no metadata yet.
-func (n *Node) suffering(names bool) string {
+func (n *Node) unhealthyPartitions(names bool) string {
 	c := n.core.Load()
 	if c == nil {
 		return ""
 	}
 	h := n.health.of(c)
-	if len(h.Suffering) == 0 {
+	if len(h.Examples) == 0 {
 		return ""
 	}
 	var b strings.Builder
@@ -93,10 +93,10 @@ func (n *Node) suffering(names bool) string {
 	if !names {
 		return b.String()
 	}
-	for _, p := range h.Suffering {
+	for _, p := range h.Examples {
 		fmt.Fprintf(&b, "  %s\n", p)
 	}
-	if more := h.Sufferers - len(h.Suffering); more > 0 {
+	if more := h.Unhealthy - len(h.Examples); more > 0 {
 		fmt.Fprintf(&b, "  and %d more\n", more)
 	}
 	return b.String()
@@ -107,7 +107,7 @@ func (n *Node) suffering(names bool) string {
 func (n *Node) watchPartitions(c *Core) {
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
-	told, seen := allSound, allSound
+	told, seen := allHealthy, allHealthy
 	for {
 		n.health.created.check(c.metadata.Image().NextGroup)
 		select {
@@ -128,19 +128,19 @@ func (n *Node) watchPartitions(c *Core) {
 func stateOf(h *gossip.Health) string {
 	switch {
 	case h.Leaderless > 0:
-		return someStopped
+		return someOffline
 	case h.UnderReplicated > 0:
-		return someLack
+		return someUnderReplicated
 	}
-	return allSound
+	return allHealthy
 }
 
 func (n *Node) logPartitions(state string, h *gossip.Health) {
-	if state == allSound {
+	if state == allHealthy {
 		n.log.Info(state, "partitions", h.Partitions)
 		return
 	}
-	n.log.Warn(state, "leaderless", h.Leaderless, "under_replicated", h.UnderReplicated, "partitions", h.Partitions, "such_as", h.Suffering[0].String())
+	n.log.Warn(state, "leaderless", h.Leaderless, "under_replicated", h.UnderReplicated, "partitions", h.Partitions, "such_as", h.Examples[0].String())
 }
 
 // troubleOf implements broker.Config.Trouble.

@@ -74,7 +74,7 @@ func Check(cfg *config.Node, log *slog.Logger) (problems []config.Problem, doubt
 	found("certs-dir", n.checkOwnCertificate(id), true)
 	err = n.inspectAuditLog()
 	found("", err, !errors.Is(err, fs.ErrPermission))
-	found("", n.inspectFirstUsers(), n.foundsAlone())
+	found("", n.inspectFirstUsers(), n.bootstrapsAlone())
 	return problems, doubts
 }
 
@@ -112,7 +112,7 @@ func (n *Node) hasIdentity() bool {
 }
 
 // bootstrapsAlone reports whether starting would bootstrap a new, empty single-node cluster.
-func (n *Node) foundsAlone() bool {
+func (n *Node) bootstrapsAlone() bool {
 	return !n.hasIdentity() && len(n.cfg.Peers) == 0 && n.cfg.Remote.Restore == ""
 }
 

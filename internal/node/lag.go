@@ -72,7 +72,7 @@ func (c *Core) findLags() groupLags {
 
 // registerGroups registers the metrics of the consumer groups that this node coordinates.
 func (c *Core) registerGroups(reg prometheus.Registerer) {
-	var last remembered[groupLags]
+	var last cachedValue[groupLags]
 	lags := func() groupLags { return last.get(c.env.Clock, lagAge, c.findLags) }
 	l := &labelled{collect: func(emit func([]string, ...float64)) {
 		for _, l := range lags().all {

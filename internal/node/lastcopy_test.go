@@ -108,7 +108,7 @@ func shrinkToADamagedReplica(t *testing.T, newLeader bool) {
 	until(t, "the leader knows of the damage", func() bool {
 		unfit := make(chan bool, 1)
 		r.Progress(func(_ uint64, all []multiraft.Progress, _ error) {
-			unfit <- slices.ContainsFunc(all, func(p multiraft.Progress) bool { return p.Unfit })
+			unfit <- slices.ContainsFunc(all, func(p multiraft.Progress) bool { return p.Ineligible })
 		})
 		return <-unfit
 	})

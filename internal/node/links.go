@@ -40,7 +40,7 @@ func (c systemDeadline) Deadline() (time.Time, bool) {
 
 // registerLinks registers the metrics of each link.
 func (c *Core) registerLinks(reg prometheus.Registerer) {
-	var last remembered[[]link.Metrics]
+	var last cachedValue[[]link.Metrics]
 	l := &labelled{collect: func(emit func([]string, ...float64)) {
 		for _, f := range last.get(c.env.Clock, time.Second, c.Links.Metrics) {
 			emit([]string{f.Link}, float64(f.LagMs)/1000, float64(f.Lag), float64(f.Missed), float64(f.Failed), float64(f.Problems), float64(f.Bytes))

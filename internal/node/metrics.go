@@ -93,13 +93,13 @@ func (c *Core) registerTransactions(m metrics) {
 }
 
 // raftStats aggregates the state of this node's Raft replicas.
-type raftFigures struct {
+type raftStats struct {
 	terms                 uint64
 	led, metadata, fenced int // metadata is 1 if this node leads the metadata
 	leaderKnown           int // 1 if some node leads the metadata, as far as this one knows
 }
 
-func (c *Core) raftFigures() (f raftFigures) {
+func (c *Core) raftStats() (f raftStats) {
 	for _, r := range c.raft.Replicas() {
 		st := r.Status()
 		f.terms += st.Term
@@ -120,36 +120,36 @@ func (c *Core) raftFigures() (f raftFigures) {
 }
 
 func (c *Core) registerRaft(m metrics) {
-	var last remembered[raftFigures]
-	of := func(value func(raftFigures) float64) func() float64 {
-		return func() float64 { return value(last.get(c.env.Clock, healthAge, c.raftFigures)) }
+	var last cachedValue[raftStats]
+	of := func(value func(raftStats) float64) func() float64 {
+		return func() float64 { return value(last.get(c.env.Clock, healthAge, c.raftStats)) }
 	}
 	m.gauge("metadata_index", "Raft index up to which this node has applied the cluster's metadata. A node that "+
 		"stays behind the others has a problem.", func() float64 { return float64(c.metadata.Image().Index) })
-	m.gauge("metadata_led", "1 if this node is the metadata leader (the active controller).", of(func(f raftFigures) float64 { return float64(f.metadata) }))
+	m.gauge("metadata_led", "1 if this node is the metadata leader (the active controller).", of(func(f raftStats) float64 { return float64(f.metadata) }))
 	m.gauge("metadata_leader_known",
 		"1 if this node knows the metadata leader. 0 on all nodes means that the metadata quorum is lost.",
-		of(func(f raftFigures) float64 { return float64(f.leaderKnown) }))
+		of(func(f raftStats) float64 { return float64(f.leaderKnown) }))
 	m.gauge("partitions_led", "Partitions that this node leads and serves. Compare across nodes to find leader imbalance.",
-		of(func(f raftFigures) float64 { return float64(f.led) }))
+		of(func(f raftStats) float64 { return float64(f.led) }))
 	m.counter("leaderships_taken_total", "Leader elections won by replicas on this node.", func() float64 { return float64(c.raft.LeadershipsTaken()) })
 	m.gauge("raft_replicas_asleep",
 		"Quiesced replicas on this node. Their Raft groups have been idle for a second and use no CPU.",
 		func() float64 { return float64(c.raft.Asleep()) })
 	m.counter("standstill_seconds_total",
 		"Time for which the process was paused or starved of CPU. Only pauses of at least half an election timeout count.",
-		func() float64 { return c.raft.StoodStill().Seconds() })
+		func() float64 { return c.raft.PausedTime().Seconds() })
 	m.gauge("raft_terms", "Sum of the raft terms of all replicas here: it grows with every election, won or not.",
-		of(func(f raftFigures) float64 { return float64(f.terms) }))
+		of(func(f raftStats) float64 { return float64(f.terms) }))
 	m.gauge("replicas_fenced", "Replicas fenced after corruption or an invariant violation. They do not participate in Raft.",
-		of(func(f raftFigures) float64 { return float64(f.fenced) }))
+		of(func(f raftStats) float64 { return float64(f.fenced) }))
 }
 
 func (c *Core) registerPartitions(m metrics, health func() gossip.Health) {
 	m.gauge("partitions", "Partition replicas on this node. Compare across nodes to find replica imbalance.",
 		func() float64 { return float64(len(c.partitions.Partitions())) })
 	m.gauge("partitions_most", "Maximum partition replicas that this node has memory for. New topics beyond it are rejected.",
-		func() float64 { return float64(c.cfg.Room()) })
+		func() float64 { return float64(c.cfg.ReplicaCapacity()) })
 	m.gauge("partitions_leaderless", "Offline partitions, which have no available leader. Each node reports its view of the whole cluster.",
 		func() float64 { return float64(health().Leaderless) })
 	m.gauge("partitions_under_replicated", "Under-replicated partitions that this node leads. Sum over all nodes for the cluster total.",
@@ -203,7 +203,7 @@ func (c *Core) registerDamage(m metrics) {
 	scrubbed := func(value func(scrub.Stats) int64) func() float64 {
 		return func() float64 { return float64(value(c.scrubber.Stats())) }
 	}
-	var last remembered[partition.Health]
+	var last cachedValue[partition.Health]
 	health := func(value func(partition.Health) int64) func() float64 {
 		return func() float64 { return float64(value(last.get(c.env.Clock, healthAge, c.partitions.Health))) }
 	}

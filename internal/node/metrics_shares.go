@@ -12,7 +12,7 @@ import (
 )
 
 // queueStats aggregates a share group's state over the partitions of a topic that this node leads.
-type queueFigures struct {
+type queueStats struct {
 	group, topic string
 	lag, locks   int64
 	limited      map[share.Limit]int // partitions
@@ -21,8 +21,8 @@ type queueFigures struct {
 }
 
 // findQueues returns the statistics of all pairs of a share group and a topic, the longest queue first.
-func (c *Core) findQueues() (all []*queueFigures) {
-	known := map[[2]string]*queueFigures{}
+func (c *Core) findQueues() (all []*queueStats) {
+	known := map[[2]string]*queueStats{}
 	for _, p := range c.partitions.Partitions() {
 		var groups []string
 		if p.Leading() != 0 {
@@ -33,7 +33,7 @@ func (c *Core) findQueues() (all []*queueFigures) {
 			key := [2]string{id, p.Topic()}
 			f := known[key]
 			if f == nil {
-				f = &queueFigures{group: id, topic: p.Topic(), limited: map[share.Limit]int{}}
+				f = &queueStats{group: id, topic: p.Topic(), limited: map[share.Limit]int{}}
 				known[key], all = f, append(all, f)
 			}
 			f.lag, f.locks = f.lag+at.Lag, f.locks+locks
@@ -48,7 +48,7 @@ func (c *Core) findQueues() (all []*queueFigures) {
 			}
 		}
 	}
-	slices.SortStableFunc(all, func(a, b *queueFigures) int { return cmp.Compare(b.lag, a.lag) })
+	slices.SortStableFunc(all, func(a, b *queueStats) int { return cmp.Compare(b.lag, a.lag) })
 	return all
 }
 
@@ -69,7 +69,7 @@ func fullPartitions(partitions *partition.Manager) map[string]int {
 }
 
 // registerShareLimits registers the metric of the limits that block delivery to share groups.
-func (c *Core) registerShareLimits(reg prometheus.Registerer, queues func() []*queueFigures) {
+func (c *Core) registerShareLimits(reg prometheus.Registerer, queues func() []*queueStats) {
 	l := &labelled{collect: func(emit func([]string, ...float64)) {
 		series := map[[3]string]int{}
 		for _, f := range queues() {
@@ -97,9 +97,9 @@ func (c *Core) registerShareLimits(reg prometheus.Registerer, queues func() []*q
 
 // registerShares registers the metrics of share groups.
 func (c *Core) registerShares(reg prometheus.Registerer) {
-	var last remembered[[]*queueFigures]
-	queues := func() []*queueFigures {
-		return last.get(c.env.Clock, healthAge, func() []*queueFigures { return c.findQueues() })
+	var last cachedValue[[]*queueStats]
+	queues := func() []*queueStats {
+		return last.get(c.env.Clock, healthAge, func() []*queueStats { return c.findQueues() })
 	}
 	l := &labelled{collect: func(emit func([]string, ...float64)) {
 		all := queues()
@@ -137,7 +137,7 @@ func (c *Core) registerShares(reg prometheus.Registerer) {
 		}
 		return n
 	})
-	m.counter("dead_letters_total", "Dead-letter records written.", of(shares.LettersWritten))
+	m.counter("dead_letters_total", "Dead-letter records written.", of(shares.DeadLettersWritten))
 	m.gauge("sessions", "Share sessions on this node.", func() float64 { return float64(shares.Sessions()) })
 	m.counter("delivered_records_total", "Records delivered to share group members, including redeliveries.", of(counts.Delivered.Load))
 	m.counter("expired_records_total", "Records whose acquisition lock expired before they were acknowledged.", of(counts.Expired.Load))

@@ -110,7 +110,7 @@ func TestMetricsTellWhatACrashDoes(t *testing.T) {
 	becomes(t, nodes, 4, "chronik_group_lag_records", "group=readers", "topic=single")
 
 	for _, n := range nodes {
-		if text := n.suffering(true); text != "" {
+		if text := n.unhealthyPartitions(true); text != "" {
 			t.Errorf("node %d of a sound cluster says: %s", n.cfg.ID(), text)
 		}
 	}
@@ -137,10 +137,10 @@ func TestMetricsTellWhatACrashDoes(t *testing.T) {
 		if err := n.readiness(); err != nil {
 			t.Errorf("node %d serves clients and is not ready: %v", n.cfg.ID(), err)
 		}
-		if text := n.suffering(true); !strings.Contains(text, "numbers-0: led by node") || !strings.Contains(text, "no replica in sync on node 3") {
+		if text := n.unhealthyPartitions(true); !strings.Contains(text, "numbers-0: led by node") || !strings.Contains(text, "no replica in sync on node 3") {
 			t.Errorf("node %d names no partition: %s", n.cfg.ID(), text)
 		}
-		if text := n.suffering(false); !strings.Contains(text, fmt.Sprintf("lack a replica: %d of %d", has, all)) || strings.Contains(text, "numbers") {
+		if text := n.unhealthyPartitions(false); !strings.Contains(text, fmt.Sprintf("lack a replica: %d of %d", has, all)) || strings.Contains(text, "numbers") {
 			t.Errorf("node %d without names: %s", n.cfg.ID(), text)
 		}
 	}
@@ -184,9 +184,9 @@ func TestLogSaysThatPartitionsSuffer(t *testing.T) {
 		health gossip.Health
 		want   string
 	}{
-		{gossip.Health{Partitions: 5}, allSound},
-		{gossip.Health{Partitions: 5, UnderReplicated: 3}, someLack},
-		{gossip.Health{Partitions: 5, UnderReplicated: 3, Leaderless: 1}, someStopped},
+		{gossip.Health{Partitions: 5}, allHealthy},
+		{gossip.Health{Partitions: 5, UnderReplicated: 3}, someUnderReplicated},
+		{gossip.Health{Partitions: 5, UnderReplicated: 3, Leaderless: 1}, someOffline},
 	} {
 		if got := stateOf(&c.health); got != c.want {
 			t.Errorf("%+v: %s", c.health, got)
@@ -206,9 +206,9 @@ func TestLogSaysThatPartitionsSuffer(t *testing.T) {
 		}
 	}
 	nodes[2].stop()
-	eventually(t, says(`level=WARN msg="`+someLack+`" leaderless=0 under_replicated=20 partitions=20 such_as="numbers-0: led by node`))
+	eventually(t, says(`level=WARN msg="`+someUnderReplicated+`" leaderless=0 under_replicated=20 partitions=20 such_as="numbers-0: led by node`))
 	nodes[2].start()
-	eventually(t, says(`level=INFO msg="`+allSound+`"`))
+	eventually(t, says(`level=INFO msg="`+allHealthy+`"`))
 }
 
 func TestAPartitionIsNewForTwoChecks(t *testing.T) {

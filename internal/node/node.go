@@ -104,7 +104,7 @@ type Node struct {
 	health partitionHealth
 	registryPort
 	gatewayPort
-	pageFacts
+	consoleData
 	status
 	ctx       context.Context // ends when the node closes
 	cancel    context.CancelFunc
@@ -131,7 +131,7 @@ func Open(o Options) (*Node, error) {
 		audit:  auth.NewAudit(o.Logger, o.Clock),
 		status: status{ready: make(chan struct{}), failed: make(chan struct{})}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.pageFacts.of = n
+	n.consoleData.of = n
 	n.initialUsers = o.InitialUsers
 	if o.Console != nil && o.Config.ConsoleFor() != config.ConsoleOff {
 		n.console = o.Console(n)
@@ -199,7 +199,7 @@ func (n *Node) openDir() (err error) {
 		n.log.Warn("the data directory belongs to a node with another id, which this node keeps", "id", n.id.Node, "configured", n.cfg.ID())
 		n.cfg.NodeID = n.id.Node
 	}
-	diskspace.MakeRoom(n.fs, dir, n.log)
+	diskspace.FreeBallastIfLow(n.fs, dir, n.log)
 	return nil
 }
 
@@ -361,7 +361,7 @@ func (n *Node) run() error {
 		return m.Err()
 	}
 	n.waitingFor("peers, to form the cluster")
-	if err := n.peers.mayFoundAlone(); err != nil {
+	if err := n.peers.mayBootstrapAlone(); err != nil {
 		return err
 	}
 	if _, err := n.formation.Run(n.ctx); err != nil {
@@ -412,7 +412,7 @@ func (n *Node) run() error {
 	metrics{reg: n.reg, subsystem: "peer"}.gauge("port_open",
 		"1 while ACLs are enforced, but any program that reaches this node's peer port can join the cluster and bypass "+
 			"them; otherwise 0.",
-		func() float64 { return truth(n.admitsStrangers(c)) })
+		func() float64 { return truth(n.peerPortOpen(c)) })
 	c.registerMetrics(n.reg, func() gossip.Health { return n.health.of(c) })
 	if err := n.serve(c, checked); err != nil {
 		return err
@@ -427,8 +427,8 @@ func (n *Node) run() error {
 	close(n.ready)
 	n.kafka.server.CheckCertificates() // a revocation before this point has closed no connection
 	n.wg.Go(func() { n.watchPartitions(c) })
-	if n.cfg.AdmitsStrangers() {
-		n.wg.Go(func() { n.watchStrangers(c) })
+	if n.cfg.AllowsUnauthenticatedPeers() {
+		n.wg.Go(func() { n.watchPeerPort(c) })
 	}
 	return nil
 }
@@ -447,7 +447,7 @@ func first(err error) error {
 func (n *Node) drain(ctx context.Context, c *Core) {
 	if n.Err() == nil {
 		handover, done := context.WithTimeout(ctx, 4*time.Second)
-		if left := c.balancer.HandOver(handover, n.cfg.Limits.ElectionTimeout); left > 0 {
+		if left := c.balancer.TransferLeaderships(handover, n.cfg.Limits.ElectionTimeout); left > 0 {
 			n.log.Warn("not all leadership transfers completed", "left", left)
 		}
 		done()

@@ -15,16 +15,16 @@ import (
 )
 
 // rebootstrap performs the recovery that `chronik recover` has requested, if any.
-func (c *Core) foundAgain(ctx context.Context) error {
+func (c *Core) rebootstrap(ctx context.Context) error {
 	e := c.env
-	f := recovery.Founding{
+	f := recovery.BootstrapConfig{
 		Identity: e.Identity, WAL: e.WAL, Clock: e.Clock, Logger: c.log, Peers: e.Peers, Invite: e.Invite, Stage: c.stage,
 		CheckFence: e.CheckFence,
 	}
 	if e.Stores.Own != nil {
 		f.Store = &objstore.Client{Store: e.Stores.Own, Clock: e.Clock, Timeout: c.tune.StoreTimeout}
 	}
-	return recovery.Found(ctx, f)
+	return recovery.Bootstrap(ctx, f)
 }
 
 func newRecovery(c *Core) *recovery.Service {

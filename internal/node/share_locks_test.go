@@ -36,7 +36,7 @@ func TestShareRecordThatDiesUnderOldSettingsGetsALetter(t *testing.T) {
 	j.send(1)
 	jobs, _ := j.nodes[0].core.Load().partitions.Lookup("jobs", 0)
 	old := &partition.ShareMember{Group: "g", ID: "w", Settings: share.Settings{LockDuration: 1, DeliveryLimit: 1, MaxLocks: 1}}
-	_, err := jobs.Shares().Lock(old, &share.Take{Member: "w", Most: 1}, 1<<20, nil)
+	_, err := jobs.Shares().Lock(old, &share.Acquisition{Member: "w", Most: 1}, 1<<20, nil)
 	j.want("locking", err, nil)
 	j.await("progress", "[1+0]", j.progress)
 	letters, _ := j.nodes[0].core.Load().partitions.Lookup("dlq.jobs", 0)

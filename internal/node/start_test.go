@@ -96,7 +96,7 @@ func TestHandOverTriesEachSuccessor(t *testing.T) {
 	c := nodes[0].core.Load()
 	nodes[3].stop()
 	until(t, "node 4 is gone", func() bool { return !c.view.Live(4) })
-	if left := c.balancer.HandOver(testContext(t), 200*time.Millisecond); left > 0 {
+	if left := c.balancer.TransferLeaderships(testContext(t), 200*time.Millisecond); left > 0 {
 		t.Errorf("%d leaderships are left", left)
 	}
 	ended, cancel := context.WithCancel(t.Context())

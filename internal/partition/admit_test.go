@@ -37,7 +37,7 @@ func TestStoredHeadersAreTrue(t *testing.T) {
 			var r result
 			c.leader.p.Produce(s.Batch(batchSpec{records: 3}.content()), r.done)
 			c.flow()
-			if r.n != 1 || s.Sound && r.res.Err != nil {
+			if r.n != 1 || s.Valid && r.res.Err != nil {
 				t.Fatalf("%s: %d answers, %v", s.Name, r.n, r.res.Err)
 			}
 			if r.res.Err != nil {
@@ -56,7 +56,7 @@ func TestStoredHeadersAreTrue(t *testing.T) {
 			}
 			n, latest := 0, record.NoTimestamp
 			err = record.Records(res.Records, 1<<20, func(rec record.Record) error {
-				if int(rec.OffsetDelta) != n || s.Sound && (!bytes.Equal(rec.Value, want[n].Value) || rec.Timestamp != want[n].Time) {
+				if int(rec.OffsetDelta) != n || s.Valid && (!bytes.Equal(rec.Value, want[n].Value) || rec.Timestamp != want[n].Time) {
 					t.Errorf("%s: record %d is %+v", s.Name, n, rec)
 				}
 				n++
@@ -77,7 +77,7 @@ func TestTimesAreTheRecordsOwn(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.elect(0, false)
 	now := c.clk.Now().UnixMilli()
-	for _, s := range batchgen.Sound() {
+	for _, s := range batchgen.Valid() {
 		var early, late result
 		c.leader.p.Produce(s.Batch(batchSpec{records: 2, ts: now}.content()), early.done)
 		c.leader.p.Produce(s.Batch(batchSpec{records: 2, ts: now + 3_600_000}.content()), late.done) // the second is a millisecond too late
@@ -93,7 +93,7 @@ func TestTimesAreTheRecordsOwn(t *testing.T) {
 func TestKeysAreAskedForInEveryCodec(t *testing.T) {
 	c := newCluster(t, 1, func(c *cluster) { c.cfg.RequireKeys = true })
 	c.elect(0, false)
-	for _, s := range batchgen.Sound() {
+	for _, s := range batchgen.Valid() {
 		content := batchSpec{records: 100}.content()
 		var keyed, unkeyed result
 		c.leader.p.Produce(s.Batch(content), keyed.done)

@@ -211,7 +211,7 @@ func (p *Partition) commitState(e *raftpb.Entry, batches []record.Header, c *com
 		}
 		st.mirror.observe(h, st.producers)
 		st.end = h.LastOffset() + 1
-		st.sum += record.Sum(*h)
+		st.checksum += record.Sum(*h)
 	}
 	if c != nil {
 		switch c.kind {
@@ -236,7 +236,7 @@ func (p *Partition) commitState(e *raftpb.Entry, batches []record.Header, c *com
 	}
 	p.publish()
 	p.tier.cutIfDue()
-	p.prover.NoteApplied(st.point())
+	p.checker.NoteApplied(st.point())
 }
 
 // publish tells readers where the applied state ends. mu is held.
@@ -259,7 +259,7 @@ func (p *Partition) moveLogStart() error {
 	if err == nil && start > p.logStart.Load() {
 		p.logStart.Store(start)
 	}
-	if p.health.Unfit() { // the corruption may lie below the new start
+	if p.health.Ineligible() { // the corruption may lie below the new start
 		p.m.enqueue(p, taskRepair)
 	}
 	return err

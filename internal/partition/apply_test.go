@@ -98,7 +98,7 @@ func TestReplayOfOtherBytesThanTheSegmentHoldsFences(t *testing.T) {
 	c.elect(0, false)
 	fetched := makeBatch(t, batchSpec{records: 2, value: "a"})
 	record.SetOffset(fetched, 0, int32(c.term))
-	if err := c.leader.p.current().Append(fetched, extent.Place{}, true); err != nil {
+	if err := c.leader.p.current().Append(fetched, extent.Location{}, true); err != nil {
 		t.Fatal(err)
 	}
 	c.send(batchSpec{records: 2, value: "b"})

@@ -36,7 +36,7 @@ func asVersion(s *state, version byte) []byte {
 
 func TestStatesOfEarlierVersionsLoad(t *testing.T) {
 	st := newState()
-	st.replica, st.index, st.term, st.end, st.origin, st.sum = 3, 500, 6, 900, 20, 77
+	st.replica, st.index, st.term, st.end, st.origin, st.checksum = 3, 500, 6, 900, 20, 77
 	for i := range int64(12) {
 		h := record.Header{BaseOffset: i * 5, LastOffsetDelta: 4, ProducerID: i % 3, BaseSequence: int32(i/3) * 5, MaxTimestamp: 1000 + i}
 		st.producers.Observe(&h, uint64(100+i))
@@ -48,10 +48,10 @@ func TestStatesOfEarlierVersionsLoad(t *testing.T) {
 		}
 		want := st
 		if version == 1 {
-			want.origin, want.sum = want.end, 0
+			want.origin, want.checksum = want.end, 0
 		}
 		if got.replica != want.replica || got.index != want.index || got.term != want.term || got.end != want.end ||
-			got.origin != want.origin || got.sum != want.sum {
+			got.origin != want.origin || got.checksum != want.checksum {
 			t.Errorf("version %d: %+v, want %+v", version, got, want)
 		}
 		if got.producers.Len() != 3 {
@@ -123,7 +123,7 @@ func TestProducersLastTimeIsOnEveryReplica(t *testing.T) {
 // unchanged.
 func TestStatesForNodesOfTheFirstRelease(t *testing.T) {
 	st := newState()
-	st.replica, st.generation, st.index, st.term, st.start, st.end, st.origin, st.sum = 3, 4, 50_000, 6, 10, 100_000, 20, 77
+	st.replica, st.generation, st.index, st.term, st.start, st.end, st.origin, st.checksum = 3, 4, 50_000, 6, 10, 100_000, 20, 77
 	for i := range int64(9000) {
 		st.producers.Observe(&record.Header{BaseOffset: i, ProducerID: i % 8000, BaseSequence: int32(i / 8000)}, uint64(i+1))
 	}

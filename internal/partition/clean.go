@@ -36,7 +36,7 @@ func (u *upkeep) askCleaned(now time.Time) {
 		return nil
 	})
 	if waits {
-		u.p.prover.Cleaned.Ask()
+		u.p.checker.Cleaned.Ask()
 	}
 }
 
@@ -55,7 +55,7 @@ func (p *Partition) PauseCompaction() (resume func()) {
 // paused.
 func (p *Partition) CleanState(now time.Time) (st CleanState, ok bool) {
 	cfg := p.m.topicConfig(p.topic).Compaction
-	if !cfg.Enabled || p.closed.Load() || p.health.Unfit() || p.fault.Load() != nil {
+	if !cfg.Enabled || p.closed.Load() || p.health.Ineligible() || p.fault.Load() != nil {
 		return st, false
 	}
 	if p.tier.List().Serves() || p.tier.Restoring() { // A pass must see the whole log.
@@ -74,7 +74,7 @@ func (p *Partition) CleanState(now time.Time) (st CleanState, ok bool) {
 		unfinished := st.From < l.State().Holes
 		st.Due = st.Dirty > 0 && (unfinished || st.Ratio() > cfg.MinDirtyRatio)
 		st.Urgent = cfg.MaxLag > 0 && st.Oldest >= 0 && now.UnixMilli()-st.Oldest > cfg.MaxLag.Milliseconds()
-		if st.DeleteAt >= 0 && now.UnixMilli() >= st.DeleteAt && p.prover.Cleaned.ByAll() >= p.upkeep.tombstonesWait.Load() {
+		if st.DeleteAt >= 0 && now.UnixMilli() >= st.DeleteAt && p.checker.Cleaned.ByAll() >= p.upkeep.tombstonesWait.Load() {
 			st.Urgent = true
 		}
 		st.Due = st.Due || st.Urgent
@@ -102,7 +102,7 @@ func (p *Partition) Clean(keys *compact.OffsetMap, now time.Time) (*Clean, error
 	c.job = c.gen.Clean(compact.Options{
 		Limit: p.tier.Settled(), MinLag: cfg.Compaction.MinLag, Now: now, DeleteRetention: cfg.Compaction.DeleteRetention,
 		Uncertainty:    clock.ExpiryLag(p.m.cfg.Clock),
-		KeepTombstones: p.prover.Cleaned.ByAll(), Map: keys, MaxInflated: record.MaxInflated,
+		KeepTombstones: p.checker.Cleaned.ByAll(), Map: keys, MaxInflated: record.MaxInflated,
 		KeepBatch: p.upkeep.lastOfProducer,
 	})
 	p.store.Release()
@@ -134,7 +134,7 @@ func (c *Clean) Step(max int64) (done bool, err error) {
 	case g == nil:
 		c.job.Abort()
 		return false, multiraft.ErrStopped
-	case g != c.gen || p.health.Unfit() || !p.m.topicConfig(p.topic).Compaction.Enabled:
+	case g != c.gen || p.health.Ineligible() || !p.m.topicConfig(p.topic).Compaction.Enabled:
 		c.job.Abort()
 		return false, segment.ErrReplaced
 	}

@@ -274,7 +274,7 @@ func TestARepairBetweenTwoAnswersHoldsUpTombstones(t *testing.T) {
 	away = false
 	c.advance(90 * time.Second)
 	if done := l.clean(); done.Tombstones > 0 && f.has("gone=old") {
-		t.Errorf("the leader has removed the tombstone, and another replica still has the record: all have compacted up to %d, it says", l.p.prover.Cleaned.ByAll())
+		t.Errorf("the leader has removed the tombstone, and another replica still has the record: all have compacted up to %d, it says", l.p.checker.Cleaned.ByAll())
 	}
 }
 
@@ -383,7 +383,7 @@ func TestAnInstallationDuringAnAnswerHoldsUpTombstones(t *testing.T) {
 			}
 		}
 	}}
-	f.p.prover = integrity.NewProver(&integrity.Config{Node: &f.m.integrity, Partition: env, Store: f.p.store, Logger: f.p.logger}, f.p.health)
+	f.p.checker = integrity.NewConsistencyChecker(&integrity.Config{Node: &f.m.integrity, Partition: env, Store: f.p.store, Logger: f.p.logger}, f.p.health)
 	c.advance(2 * time.Minute)
 	armed = true
 	c.advance(2 * time.Minute)

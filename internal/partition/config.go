@@ -19,9 +19,9 @@ type Limits struct {
 	// ProducerBytes bounds the memory for the state of idempotent producers, of all partitions
 	// together. Beyond it Produce answers ErrTooManyProducers to new producers. Default 128 MiB.
 	ProducerBytes int64
-	// AgendaBytes and AgendaJobs limit the delivery schedules of share groups (share.Budget).
+	// ScheduleBytes and ScheduleJobs limit the delivery schedules of share groups (share.Budget).
 	// Defaults 256 MiB and share.ScheduleJobs.
-	AgendaBytes, AgendaJobs int64
+	ScheduleBytes, ScheduleJobs int64
 	// ActiveProducers is how many idempotent producers a partition keeps in a map, for quick
 	// access. The others are in an archive. As long as the map holds more than QuietProducers,
 	// those that have sent nothing for a MaintenanceInterval go to the archive too. Defaults 8,192
@@ -73,8 +73,8 @@ func (l *Limits) setDefaults() {
 	defaults.Set(&l.PartitionBytes, 128<<20)
 	defaults.Set(&l.NodeBytes, 512<<20)
 	defaults.Set(&l.ProducerBytes, 128<<20)
-	defaults.Set(&l.AgendaBytes, 256<<20)
-	defaults.Set(&l.AgendaJobs, share.AgendaJobs)
+	defaults.Set(&l.ScheduleBytes, 256<<20)
+	defaults.Set(&l.ScheduleJobs, share.ScheduleJobs)
 	defaults.Set(&l.ActiveProducers, producers.DefaultMaxActive)
 	l.ActiveProducers = min(l.ActiveProducers, maxEncodedProducers)
 	defaults.Set(&l.QuietProducers, 512)

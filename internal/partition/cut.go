@@ -111,7 +111,7 @@ func (t *Tier) Settled() int64 {
 
 // needsDiskSpace reports whether the partition keeps a cut although the disk is getting full. Its
 // log start offset then advances anyway, which fails the backup's current round.
-func (t *Tier) needsRoom() bool {
+func (t *Tier) needsDiskSpace() bool {
 	hold, _ := t.Cut()
 	bucket := t.p.m.cfg.Bucket
 	return hold != 0 && bucket != nil && bucket.Tight()

@@ -151,7 +151,7 @@ func TestDamageIsRememberedAcrossARestart(t *testing.T) {
 	bad.unfit = false
 	bad.open()
 	bad.apply()
-	if got := bad.p.Damage(); len(got) != 1 || got[0].File != want[0].File || !bad.p.health.Unfit() {
+	if got := bad.p.Damage(); len(got) != 1 || got[0].File != want[0].File || !bad.p.health.Ineligible() {
 		t.Fatalf("after a restart: %+v, want %+v", got, want)
 	}
 	c.drop = nil

@@ -69,7 +69,7 @@ func (c *cluster) wantOutvoted(want map[int64]string) {
 		c.advance(time.Minute)
 		c.leader.scrub()
 		c.advance(time.Minute)
-		if c.leader.p.health.Unfit() {
+		if c.leader.p.health.Ineligible() {
 			c.elect(1, false)
 			c.flow()
 		}

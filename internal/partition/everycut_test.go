@@ -173,7 +173,7 @@ type soloReplica struct {
 	s *solo
 }
 
-func (r soloReplica) Placed(index uint64) extent.Place { return r.s.group().Placed(index) }
+func (r soloReplica) Placed(index uint64) extent.Location { return r.s.group().Placed(index) }
 func (r soloReplica) Status() multiraft.Status {
 	return multiraft.Status{Applied: r.s.applied, LeaderNode: -1}
 }

@@ -113,7 +113,7 @@ func (s *solo) steps(rng *rand.Rand) []soloStep {
 			for _, b := range all {
 				b = bytes.Clone(b)
 				record.SetOffset(b, g.State().End, int32(s.now().term))
-				if err := g.Append(b, extent.Place{}, true); err != nil {
+				if err := g.Append(b, extent.Location{}, true); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -101,7 +101,7 @@ func (x *trial) newExtents() (list []*extent.File) {
 		pool := extent.NewPool(extent.Config{FS: nd.fs, Dir: "/wal", Clock: x.clk, Number: func() uint32 { return 1 }, TidyAfter: func(time.Duration) {}})
 		f, err := pool.Take()
 		must(x.t, err)
-		list, nd.places = append(list, f), map[uint64]extent.Place{}
+		list, nd.places = append(list, f), map[uint64]extent.Location{}
 	}
 	return list
 }
@@ -109,7 +109,7 @@ func (x *trial) newExtents() (list []*extent.File) {
 // place writes an entry to the extents, as the write-ahead logs do.
 func (x *trial) place(extents []*extent.File, e raftpb.Entry) {
 	for i, f := range extents {
-		x.nodes[i].places[e.Index] = extent.Place{File: f, Off: f.Size()}
+		x.nodes[i].places[e.Index] = extent.Location{File: f, Off: f.Size()}
 		f.Stage(e.Data)
 		_, err := f.Write(extent.Direct)
 		must(x.t, err)

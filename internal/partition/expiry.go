@@ -142,7 +142,7 @@ const memoryStep = 4 << 20
 // tellMemory calls ProducerMemory if the memory of producers and delivery schedules has changed
 // enough. mu is held.
 func (m *Manager) tellMemory() {
-	now := m.stats.producerBytes.Load() + m.stats.agendas.Used()
+	now := m.stats.producerBytes.Load() + m.stats.scheduleBudget.Used()
 	if d := now - m.toldMemory; m.cfg.ProducerMemory != nil && (d >= memoryStep || d <= -memoryStep) {
 		m.toldMemory = now
 		m.cfg.ProducerMemory(now)
@@ -198,8 +198,8 @@ type stats struct {
 	refused       atomic.Int64 // batches of new producers for which there was no memory
 	toldRefused   atomic.Int64 // when a refusal was logged last, in ms since 1970
 
-	shares  ShareCounts
-	agendas share.Budget
+	shares         ShareCounts
+	scheduleBudget share.Budget
 }
 
 // producerCount is the share of a partition's producers in the node's statistics.

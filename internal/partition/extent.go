@@ -36,10 +36,10 @@ func (p *Partition) Place(data []byte, size int64) wal.Placement {
 }
 
 // placed returns where an extent holds the batches of an entry, without their first skip bytes.
-func (p *Partition) placed(index uint64, skip int) extent.Place {
+func (p *Partition) placed(index uint64, skip int) extent.Location {
 	r := p.raft()
 	if r == nil {
-		return extent.Place{}
+		return extent.Location{}
 	}
 	at := r.Placed(index)
 	at.Off += int64(skip)

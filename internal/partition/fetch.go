@@ -91,7 +91,7 @@ type abortsVersion struct {
 }
 
 func (p *Partition) abortsVersionOf(l *segment.Log) abortsVersion {
-	return abortsVersion{l, l.State().Repairs, p.prover.Cleaned.ByAll()}
+	return abortsVersion{l, l.State().Repairs, p.checker.Cleaned.ByAll()}
 }
 
 // fetch is Fetch, or fails with errCopied.
@@ -193,7 +193,7 @@ func (p *Partition) mayRead(epoch int32, follower bool) error {
 	if err := p.health.Refusal(); err != nil {
 		return err
 	}
-	follower = follower && !p.health.Unfit() && !p.tier.Restoring()
+	follower = follower && !p.health.Ineligible() && !p.tier.Restoring()
 	err := p.refusal()
 	if err != nil && follower && errors.Is(err, multiraft.ErrNotLeader) && p.Status().Leader != 0 {
 		return nil

@@ -50,7 +50,7 @@ type earlyBatches map[int64]earlyBatch
 
 // hasCapacity reports whether one more producer can be remembered. At the limit, it checks one of
 // the entries, and deletes it if it is older than earlyAge.
-func (e *earlyBatches) room(now time.Time) bool {
+func (e *earlyBatches) hasCapacity(now time.Time) bool {
 	if *e == nil {
 		*e = earlyBatches{}
 	}
@@ -88,7 +88,7 @@ func (e *earlyBatches) check(h *record.Header, clk clock.Clock) error {
 	case same && h.BaseSequence == first.sequence, lowest && h.BaseSequence == 0:
 		delete(*e, h.ProducerID)
 		return nil
-	case lowest && (known || e.room(now)):
+	case lowest && (known || e.hasCapacity(now)):
 		(*e)[h.ProducerID] = earlyBatch{h.ProducerEpoch, h.BaseSequence, now}
 	}
 	return fmt.Errorf("%w: producer %d is not known here, and this batch begins with sequence %d", ErrEarlyBatch, h.ProducerID, h.BaseSequence)

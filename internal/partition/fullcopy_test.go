@@ -166,7 +166,7 @@ func TestFollowerWhoseLogDiffersIsFetchedWhole(t *testing.T) {
 	f.apply()
 	odd := makeBatch(t, batchSpec{records: 1, value: "not the leader's"})
 	record.SetOffset(odd, 15, 2)
-	if err := f.p.current().Append(odd, extent.Place{}, false); err != nil { // ends inside a batch of the leader's
+	if err := f.p.current().Append(odd, extent.Location{}, false); err != nil { // ends inside a batch of the leader's
 		t.Fatal(err)
 	}
 	c.fill(40)

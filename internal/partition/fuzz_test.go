@@ -218,7 +218,7 @@ func resealedBatches(b []byte) []byte {
 func FuzzProof(f *testing.F) {
 	points := integrity.Message{Kind: integrity.LeaderPoints, Points: []integrity.Point{{Index: 3, End: 15, Sum: 99}, {Index: 4, End: 20, Sum: 1, Origin: 2}}}
 	f.Add(points.Encode())
-	for kind := integrity.LeaderPoints; kind <= integrity.AdoptSum; kind++ {
+	for kind := integrity.LeaderPoints; kind <= integrity.AdoptChecksum; kind++ {
 		m := integrity.Message{Kind: kind, From: 3, To: 15, Sum: 8, Unable: kind%2 == 0}
 		f.Add(m.Encode())
 	}

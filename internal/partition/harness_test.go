@@ -79,7 +79,7 @@ type node struct {
 	m         *Manager
 	p         *Partition
 	applied   uint64
-	places    map[uint64]extent.Place // by raft index
+	places    map[uint64]extent.Location // by raft index
 	queue     []multiraft.Proposal
 	waiting   []proposedEntry
 	ready     bool
@@ -229,7 +229,7 @@ func (nd *node) Create(group uint64, cp wal.Checkpoint) error {
 }
 
 func (nd *node) Register(o Registration) (Replica, error) {
-	nd.unfit, nd.fenced = o.Unfit, false
+	nd.unfit, nd.fenced = o.Ineligible, false
 	if nd.c.registering != nil {
 		nd.c.registering(nd, o.SM.(*Partition))
 	}
@@ -288,13 +288,13 @@ func (r replicaOf) Status() multiraft.Status {
 	return st
 }
 
-func (r replicaOf) SetUnfit(unfit bool) { r.nd.unfit = unfit }
+func (r replicaOf) SetIneligible(ineligible bool) { r.nd.unfit = ineligible }
 
 func (r replicaOf) StepDown() { r.nd.stepsDown = true }
 
 func (r replicaOf) Fence(error) { r.nd.fenced = true }
 
-func (r replicaOf) Placed(index uint64) extent.Place { return r.nd.places[index] }
+func (r replicaOf) Placed(index uint64) extent.Location { return r.nd.places[index] }
 
 func (r replicaOf) Peers() (out []multiraft.Peer) {
 	for _, nd := range r.nd.c.nodes {

@@ -32,9 +32,9 @@ func (idleReplica) Enqueue(p multiraft.Proposal)                                
 func (idleReplica) ReadIndex(done func(error))                                  { done(multiraft.ErrStopped) }
 func (idleReplica) Status() multiraft.Status                                    { return multiraft.Status{IsLeader: true, Ready: true} }
 func (idleReplica) StepDown()                                                   {}
-func (idleReplica) SetUnfit(bool)                                               {}
+func (idleReplica) SetIneligible(bool)                                          {}
 func (idleReplica) Fence(error)                                                 {}
-func (idleReplica) Placed(uint64) extent.Place                                  { return extent.Place{} }
+func (idleReplica) Placed(uint64) extent.Location                               { return extent.Location{} }
 func (idleReplica) Peers() []multiraft.Peer                                     { return nil }
 func (idleReplica) ID() uint64                                                  { return 0 }
 func (idleReplica) MemberIDs() []uint64                                         { return nil }

@@ -44,16 +44,16 @@ type Host interface {
 
 // Registration describes a replica, and the state machine to which it applies the log.
 type Registration struct {
-	Topic     string
-	Partition int32
-	Group     uint64
-	Replica   uint64
-	Log       uint64 // the id of the replica's log
-	Members   []multiraft.Member
-	SM        multiraft.StateMachine
-	Cacher    multiraft.Cacher
-	Campaign  bool
-	Unfit     bool
+	Topic      string
+	Partition  int32
+	Group      uint64
+	Replica    uint64
+	Log        uint64 // the id of the replica's log
+	Members    []multiraft.Member
+	SM         multiraft.StateMachine
+	Cacher     multiraft.Cacher
+	Campaign   bool
+	Ineligible bool
 }
 
 // ManagerConfig configures a Manager.
@@ -172,8 +172,8 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 		leaving:     make(map[uint64]bool),
 	}
 	m.slots = cfg.Limits.Staging
-	m.stats.agendas.Bytes = cfg.Limits.AgendaBytes
-	m.stats.agendas.Jobs = cfg.Limits.AgendaJobs
+	m.stats.scheduleBudget.Bytes = cfg.Limits.ScheduleBytes
+	m.stats.scheduleBudget.Jobs = cfg.Limits.ScheduleJobs
 	m.cond.L = &m.mu
 	// A late answer to a session from before a restart must not match a new one.
 	m.sessions.Store(uint64(cfg.Clock.Now().UnixNano()))
@@ -280,7 +280,7 @@ func (m *Manager) start(p *Partition, part *metadata.Partition, firstTerm uint64
 	}
 	r, err := m.cfg.Host.Register(Registration{
 		Topic: p.topic, Partition: p.index, Group: p.raftGroup, Replica: p.self, Log: p.logID, Members: MembersFor(part, p.self), SM: p,
-		Cacher: p, Campaign: part.Target()[0].ID == p.self, Unfit: p.health.Unfit(),
+		Cacher: p, Campaign: part.Target()[0].ID == p.self, Ineligible: p.health.Ineligible(),
 	})
 	if err != nil {
 		return errJoin(err, p.Close())
@@ -492,7 +492,7 @@ func (m *Manager) Health() Health {
 	s := &m.integrity
 	h := Health{Found: s.Found.Load(), Repaired: s.Repaired.Load(), Fetched: s.Fetched.Load(), Compared: s.Compared.Load(), Unequal: s.Unequal.Load()}
 	for _, p := range m.Partitions() {
-		if !p.health.Unfit() {
+		if !p.health.Ineligible() {
 			continue
 		}
 		h.Damaged++

@@ -88,7 +88,7 @@ func (r *modelRun) attempt(cl *modelClient, k int) {
 	b.open++
 	b.wantRetry = false
 	answers := 0
-	shape := batchgen.Sound()[int(b.seq)%len(batchgen.Sound())]
+	shape := batchgen.Valid()[int(b.seq)%len(batchgen.Valid())]
 	r.c.leader.p.Produce(shape.Batch(batchSpec{records: b.records, producer: cl.id, epoch: cl.epoch, seq: b.seq, value: value(cl, b)}.content()),
 		func(res ProduceResult) {
 			if answers++; answers > 1 {
@@ -200,7 +200,7 @@ func (r *modelRun) sendPlain() {
 		case errors.Is(err, ErrInvalidRecord), errors.Is(err, ErrCorrupt), errors.Is(err, ErrInvalidTimestamp):
 			r.counts["unsound"]++
 			r.unsound[v] = shape.Name
-			if shape.Sound {
+			if shape.Valid {
 				r.fatalf("%s, %s: %v", v, shape.Name, err)
 			}
 		}

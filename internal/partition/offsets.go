@@ -167,7 +167,7 @@ func (p *Partition) submit(c *commandProposal) {
 		c.Done(err)
 		return
 	}
-	c.urgent = c.kind == commandLogStart && p.tier.needsRoom()
+	c.urgent = c.kind == commandLogStart && p.tier.needsDiskSpace()
 	r.Enqueue(c)
 }
 

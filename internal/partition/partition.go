@@ -33,7 +33,7 @@ type Replica interface {
 	CheckpointLocal(index, term uint64, state, local []byte, done func(error))
 	// SetIneligible sets whether the replica is ineligible to lead; see
 	// multiraft.Replica.SetIneligible.
-	SetUnfit(unfit bool)
+	SetIneligible(ineligible bool)
 	// StepDown ends a corrupt replica's leadership; see multiraft.Replica.StepDown.
 	StepDown()
 	// Fence takes the replica out of its Raft group; see multiraft.Replica.Fence.
@@ -46,7 +46,7 @@ type Replica interface {
 	MemberIDs() []uint64
 	// Placed returns where the write-ahead log has the data of an entry in an extent; see
 	// wal.Group.
-	Placed(index uint64) extent.Place
+	Placed(index uint64) extent.Location
 }
 
 // Partition is this node's replica of a topic partition. To raft it is a state machine

@@ -16,12 +16,12 @@ import (
 // parts are the jobs that a partition delegates to packages of its own. Each of these packages
 // declares an interface to the partition: integrityEnv and catchupEnv implement them.
 type parts struct {
-	store    *store.Store        // the files
-	health   *integrity.Health   // the known corruption
-	repairer *integrity.Repairer // fetches damaged records again
-	prover   *integrity.Prover   // compares the replicas
-	server   *catchup.Server     // sends records to replicas that lack them
-	stager   *catchup.Stager     // fetches the records that a snapshot describes
+	store    *store.Store                  // the files
+	health   *integrity.Health             // the known corruption
+	repairer *integrity.Repairer           // fetches damaged records again
+	checker  *integrity.ConsistencyChecker // compares the replicas
+	server   *catchup.Server               // sends records to replicas that lack them
+	stager   *catchup.Stager               // fetches the records that a snapshot describes
 
 	traffic atomic.Pointer[topicCounters] // of the manager; nil until clients write or read
 	opened  atomic.Bool
@@ -51,7 +51,7 @@ func (p *Partition) addParts(dir string) {
 	}
 	p.health = integrity.NewHealth(integrityConfig)
 	p.repairer = integrity.NewRepairer(integrityConfig, p.health)
-	p.prover = integrity.NewProver(integrityConfig, p.health)
+	p.checker = integrity.NewConsistencyChecker(integrityConfig, p.health)
 	catchupConfig := &catchup.Config{
 		Node: &p.m.catchup, Partition: catchupEnv{p}, Store: p.store, Logger: p.logger, Topic: p.topic, Index: p.index,
 	}
@@ -69,7 +69,7 @@ func (p *Partition) Receive(env transport.Envelope, from multiraft.Peer) {
 	case transport.KindDeltaRequest:
 		p.server.Receive(env.Body, from)
 	case transport.KindProof:
-		p.prover.Receive(env.Body, from)
+		p.checker.Receive(env.Body, from)
 	case transport.KindHandover:
 		p.shares.receive(env.Body)
 	case transport.KindDeltaChunk:
@@ -95,7 +95,7 @@ type Damage = integrity.Damage
 func (p *Partition) Damage() []Damage { return p.health.Damage() }
 
 // Scrub begins a pass over the partition's records on disk. One caller at a time may use it.
-func (p *Partition) Scrub() *integrity.Scrub { return integrity.NewScrub(p.health, p.prover) }
+func (p *Partition) Scrub() *integrity.Scrub { return integrity.NewScrub(p.health, p.checker) }
 
 // schedule has a task run once d has passed; 0 means at once.
 func (p *Partition) schedule(t task, d time.Duration) {
@@ -135,7 +135,7 @@ func (e integrityEnv) Applied(f func(at *integrity.Point)) {
 	defer e.mu.Unlock()
 	at := e.st.point()
 	f(&at)
-	e.st.sum, e.st.origin = at.Sum, at.Origin
+	e.st.checksum, e.st.origin = at.Sum, at.Origin
 }
 
 func (e integrityEnv) MarkDirty() { e.m.markDirty(e.Partition, 0) }
@@ -154,7 +154,7 @@ var _ catchup.Partition = catchupEnv{}
 
 func (e catchupEnv) LogStart() int64 { return e.tier.LocalStart() }
 
-func (e catchupEnv) ReadSound(offset, limit int64, maxBytes int) ([]byte, error) {
+func (e catchupEnv) ReadVerified(offset, limit int64, maxBytes int) ([]byte, error) {
 	if err := e.health.Refusal(); err != nil {
 		return nil, err
 	}

@@ -85,24 +85,24 @@ func (pr *produceProposal) finish(err error) {
 // changes them in place: the caller must not use them again. done may be nil (acks=0). It is called
 // exactly once, on any goroutine, possibly before Produce returns, and must not block.
 func (p *Partition) Produce(records []byte, done func(ProduceResult)) {
-	p.produceIn(0, nil, Verdict{}, records, done)
+	p.produceIn(0, nil, ValidationResult{}, records, done)
 }
 
 // ProduceIn is Produce for a batch that depends on the state that the log had in a term. If this
 // replica leads in another term by now, the batch is refused with multiraft.ErrNotLeader.
 func (p *Partition) ProduceIn(term uint64, records []byte, done func(ProduceResult)) {
-	p.produceIn(term, nil, Verdict{}, records, done)
+	p.produceIn(term, nil, ValidationResult{}, records, done)
 }
 
 // ProduceTransactional is ProduceIn for a batch of a transaction. If the transaction is not open
 // here yet, its coordinator is asked first. Errors are also ErrTransaction, and those of
 // ManagerConfig.Join.
 func (p *Partition) ProduceTransactional(term uint64, t Transaction, records []byte, done func(ProduceResult)) {
-	p.produceIn(term, &t, Verdict{}, records, done)
+	p.produceIn(term, &t, ValidationResult{}, records, done)
 }
 
 // produceIn is ProduceIn, and ProduceTransactional if t is not nil.
-func (p *Partition) produceIn(term uint64, t *Transaction, v Verdict, records []byte, done func(ProduceResult)) {
+func (p *Partition) produceIn(term uint64, t *Transaction, v ValidationResult, records []byte, done func(ProduceResult)) {
 	fail := func(err error) {
 		if done != nil {
 			start := int64(-1) // as in Kafka, only errors about records come with the log start

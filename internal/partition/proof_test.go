@@ -21,7 +21,7 @@ func (c *cluster) repairAll(nd *node) {
 	c.t.Helper()
 	for range 100 {
 		c.advance(time.Second)
-		if !nd.p.health.Unfit() {
+		if !nd.p.health.Ineligible() {
 			break
 		}
 	}
@@ -42,7 +42,7 @@ func TestForgedRecordsOfAFollowerAreFoundAndReplaced(t *testing.T) {
 	bad.forge(30)
 	bad.forge(99)
 	bad.scrub()
-	if bad.p.health.Unfit() {
+	if bad.p.health.Ineligible() {
 		t.Fatal("the change can be seen in the bytes: the test tests nothing")
 	}
 	c.drop = noChunks
@@ -57,7 +57,7 @@ func TestForgedRecordsOfAFollowerAreFoundAndReplaced(t *testing.T) {
 	}
 	c.drop = nil
 	c.repairAll(bad)
-	if c.nodes[0].p.health.Unfit() || c.nodes[1].p.health.Unfit() {
+	if c.nodes[0].p.health.Ineligible() || c.nodes[1].p.health.Ineligible() {
 		t.Fatal("a sound replica was condemned")
 	}
 }
@@ -90,7 +90,7 @@ func TestASearchLeavesNothingOut(t *testing.T) {
 		}
 		crowded = true
 		for range 20 { // more than are compared at a time
-			p.prover.Scrubbed(&scrubbed)
+			p.checker.Scrubbed(&scrubbed)
 		}
 	})
 	c.drop = noChunks
@@ -156,7 +156,7 @@ func TestTheScheduleWaitsForNoPartition(t *testing.T) {
 	c.elect(0, false)
 	c.fillAll(10)
 	p, m := c.leader.p, c.leader.m
-	p.prover.TellFollowers()
+	p.checker.TellFollowers()
 	c.fillAll(1) // there is something to tell again
 	sent := false
 	c.drop = func(env transport.Envelope) int {
@@ -199,7 +199,7 @@ func TestForgedRecordsOfTheLeaderAreItsOwnTrouble(t *testing.T) {
 	bad.forge(30)
 	bad.scrub()
 	c.settle()
-	if !bad.p.health.Diverged() || !bad.unfit || c.nodes[1].p.health.Unfit() || c.nodes[2].p.health.Unfit() {
+	if !bad.p.health.Diverged() || !bad.unfit || c.nodes[1].p.health.Ineligible() || c.nodes[2].p.health.Ineligible() {
 		t.Fatalf("diverged %v, unfit %v", bad.p.health.Diverged(), bad.unfit)
 	}
 	if _, err := bad.p.Fetch(FetchRequest{Offset: 0, MaxBytes: 100, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}); err == nil {
@@ -237,7 +237,7 @@ func TestWithoutAMajority(t *testing.T) {
 	down.down(1, true)
 	c.leader.scrub()
 	c.advance(30 * time.Second)
-	if c.nodes[1].p.health.Unfit() || c.leader.p.health.Unfit() {
+	if c.nodes[1].p.health.Ineligible() || c.leader.p.health.Ineligible() {
 		t.Fatal("somebody was condemned by one against one")
 	}
 	down.open()

@@ -27,7 +27,7 @@ func (c *cluster) heldSums() map[int]message {
 		c.deliver()
 	}
 	for _, nd := range c.nodes {
-		nd.p.prover.Step()
+		nd.p.checker.Step()
 	}
 	sums := map[int]message{}
 	for _, m := range c.net {
@@ -120,11 +120,11 @@ func TestASearchThatDecidesNothingPauses(t *testing.T) {
 		}
 		return n
 	}
-	c.nodes[1].p.st.sum++
+	c.nodes[1].p.st.checksum++
 	if n := searches(50); n < 2 || n > 8 {
 		t.Errorf("%d searches in 50 rounds", n)
 	}
-	c.nodes[1].p.st.sum++
+	c.nodes[1].p.st.checksum++
 	if searches(2) == 0 {
 		t.Error("no search for a new difference")
 	}

@@ -145,7 +145,7 @@ func (h *compactedRun) fail(format string, args ...any) {
 		if nd.p != nil {
 			l := nd.p.current()
 			h.t.Logf("node %d: [%d, %d), stable %d, segments at %v, %+v, cleaned by all to %d, damage %+v", nd.id, nd.p.LogStart(), nd.p.HighWatermark(),
-				nd.p.LastStable(), nd.bases(0, 1<<40), l.State(), nd.p.prover.Cleaned.ByAll(), nd.p.Damage())
+				nd.p.LastStable(), nd.bases(0, 1<<40), l.State(), nd.p.checker.Cleaned.ByAll(), nd.p.Damage())
 		}
 	}
 	h.t.Logf("steps: %s", strings.Join(h.steps, "\n"))

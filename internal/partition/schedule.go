@@ -179,7 +179,7 @@ func (p *Partition) run(t task) (again task) {
 	if t&taskRepair != 0 && p.repairer.Step() {
 		again |= taskRepair
 	}
-	if t&taskProof != 0 && p.prover.Step() {
+	if t&taskProof != 0 && p.checker.Step() {
 		again |= taskProof
 	}
 	return again
@@ -240,7 +240,7 @@ func (m *Manager) poll(now time.Time) {
 			// markDirty sets proveWanted only for a partition that was not dirty. One that is may
 			// go on applying entries.
 			m.proveWanted = m.proveWanted || p.upkeep.dirty.Load()
-			if p.leading.Load() != 0 && p.prover.TellFollowers() {
+			if p.leading.Load() != 0 && p.checker.TellFollowers() {
 				m.push(p, taskProof)
 			}
 		}

@@ -44,7 +44,7 @@ type shareLead struct {
 	busy    bool // a command is under way, or waits for its next attempt
 	// proposed counts the commands, and applied is the number of the last one that was applied.
 	proposed, applied uint64
-	doubt             share.Doubt
+	unknownLocks      share.UnknownLocks
 	inherited         bool // the predecessor's handover has come
 }
 
@@ -54,8 +54,8 @@ type shareQueue struct {
 	group   string
 	waiters []*Waiter // the one that has waited longest first
 	timer   clock.Timer
-	due     time.Duration     // of timer; 0: not set
-	coming  *objformat.Coming // the last object storage download that its records waited for, or nil
+	due     time.Duration      // of timer; 0: not set
+	coming  *objformat.Pending // the last object storage download that its records waited for, or nil
 	// The sizes of the last batch that was read, and of each of its records.
 	batchBytes, recordBytes int64
 	unsent                  []*unsentLocks // only with a delivery schedule
@@ -142,7 +142,7 @@ func (s *Shares) dropEnded() {
 	if l == nil || l.term == s.p.leading.Load() {
 		return
 	}
-	s.handOver(l)
+	s.sendHandover(l)
 	for _, id := range slices.Sorted(maps.Keys(l.queues)) {
 		s.dropQueue(id)
 	}
@@ -179,7 +179,7 @@ func (s *Shares) leading() (*shareLead, error) {
 	}
 	s.lead = &shareLead{term: term, began: s.p.m.cfg.Clock.Now(), queues: map[string]*shareQueue{}}
 	if !s.p.st.shares.Empty() {
-		s.lead.doubt.Below = s.p.st.end
+		s.lead.unknownLocks.Below = s.p.st.end
 		s.inherit(s.lead)
 	}
 	return s.lead, nil
@@ -211,9 +211,9 @@ func (s *Shares) openQueue(l *shareLead, group string, set share.Settings) (*sha
 	if err != nil {
 		return nil, err
 	}
-	queue.Budget = &s.p.m.stats.agendas
+	queue.Budget = &s.p.m.stats.scheduleBudget
 	queue.Configure(set, s.now(l))
-	queue.SetDoubt(l.doubt, s.now(l))
+	queue.SetUnknownLocks(l.unknownLocks, s.now(l))
 	l.queues[group] = &shareQueue{Queue: queue, lead: l, group: group, batchBytes: 64 << 10}
 	return l.queues[group], nil
 }

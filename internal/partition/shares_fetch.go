@@ -48,7 +48,7 @@ const maxShareReads = 32
 // Lock acquires records for a member, up to maxBytes. Only the first batch of t may exceed that. If
 // fetches other than w are waiting, Lock leaves them a fair share. It returns share.ErrNoState, or
 // the errors of Fetch.
-func (s *Shares) Lock(m *ShareMember, t *share.Take, maxBytes int, w *Waiter) (Delivery, error) {
+func (s *Shares) Lock(m *ShareMember, t *share.Acquisition, maxBytes int, w *Waiter) (Delivery, error) {
 	s.lock()
 	defer s.unlock()
 	q, err := s.queue(m)
@@ -81,7 +81,7 @@ func (s *Shares) Lock(m *ShareMember, t *share.Take, maxBytes int, w *Waiter) (D
 			err = nil
 			continue
 		}
-		if coming, ok := errors.AsType[*objformat.Coming](err); ok {
+		if coming, ok := errors.AsType[*objformat.Pending](err); ok {
 			q.coming, err = coming, nil
 			break
 		}
@@ -100,7 +100,7 @@ func (s *Shares) Lock(m *ShareMember, t *share.Take, maxBytes int, w *Waiter) (D
 }
 
 // divide limits t to a fair share of the deliverable records, if fetches other than w are waiting.
-func (q *shareQueue) divide(t *share.Take, end int64, w *Waiter) {
+func (q *shareQueue) divide(t *share.Acquisition, end int64, w *Waiter) {
 	n := int64(len(q.waiters))
 	if !slices.Contains(q.waiters, w) {
 		n++
@@ -120,7 +120,7 @@ func (q *shareQueue) noteSizes(h *record.Header) {
 
 // add locks records of the batches that were read from an offset on, and keeps the batches that
 // have any. It returns the offset after the last batch that it has looked at.
-func (d *Delivery) add(t *share.Take, from int64, res *FetchResult, now time.Duration) int64 {
+func (d *Delivery) add(t *share.Acquisition, from int64, res *FetchResult, now time.Duration) int64 {
 	q := d.queue
 	if len(d.Records) == 0 {
 		d.Records = res.Records[:0] // Batches move only if one before them is left out.
@@ -212,7 +212,7 @@ func (s *Shares) Withdraw(d *Delivery) {
 		return
 	}
 	if d.unsent != nil {
-		q.takeBack(d.unsent, d.Locked)
+		q.undoLocks(d.unsent, d.Locked)
 		q.forget(d.unsent)
 	} else {
 		q.Unlock(d.member, d.Locked)

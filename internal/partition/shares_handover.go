@@ -25,14 +25,14 @@ type receivedHandover struct {
 // unsentLocks are locks whose records have not been sent to their member, and will not be if the
 // term ends first.
 type unsentLocks struct {
-	member string
-	marks  []share.Mark
-	again  bool // they come from share.Queue.Relock
+	member   string
+	marks    []share.Mark
+	relocked bool // they come from share.Queue.Relock
 }
 
 // undoLocks undoes some of these locks.
-func (q *shareQueue) takeBack(u *unsentLocks, marks []share.Mark) {
-	if u.again {
+func (q *shareQueue) undoLocks(u *unsentLocks, marks []share.Mark) {
+	if u.relocked {
 		q.UndoRelock(u.member, marks)
 	} else {
 		q.Unlock(u.member, marks)
@@ -46,17 +46,17 @@ func (q *shareQueue) forget(u *unsentLocks) {
 
 // sendHandover sends the locks and delays of an ended term to the other replicas. Older releases
 // ignore the message.
-func (s *Shares) handOver(l *shareLead) {
+func (s *Shares) sendHandover(l *shareLead) {
 	r := s.p.raft()
 	if r == nil || s.p.st.shares.Empty() {
 		return
 	}
 	now := s.now(l)
-	h := share.Handover{Term: l.term, Doubt: share.Doubt{Below: l.doubt.Below, Since: l.doubt.Since - now}}
+	h := share.Handover{Term: l.term, UnknownLocks: share.UnknownLocks{Below: l.unknownLocks.Below, Since: l.unknownLocks.Since - now}}
 	for _, id := range slices.Sorted(maps.Keys(l.queues)) {
 		q := l.queues[id]
 		for _, u := range q.unsent {
-			q.takeBack(u, u.marks)
+			q.undoLocks(u, u.marks)
 		}
 		h.Add(q.Queue, now)
 	}
@@ -105,7 +105,7 @@ func (s *Shares) inherit(l *shareLead) {
 	s.received = nil
 	l.inherited = true
 	arrived := h.arrived.Sub(l.began)
-	l.doubt = share.Doubt{Below: h.Doubt.Below, Since: min(arrived+h.Doubt.Since, 0)}
+	l.unknownLocks = share.UnknownLocks{Below: h.UnknownLocks.Below, Since: min(arrived+h.UnknownLocks.Since, 0)}
 	for i := range h.Groups {
 		g := &h.Groups[i]
 		if q, err := s.openQueue(l, g.Group, g.Settings); err == nil {
@@ -114,7 +114,7 @@ func (s *Shares) inherit(l *shareLead) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(l.queues)) {
 		q := l.queues[id]
-		q.SetDoubt(l.doubt, s.now(l))
+		q.SetUnknownLocks(l.unknownLocks, s.now(l))
 		s.changed(q, nil)
 		for _, w := range q.waiters { // Any of their members may have locks now.
 			w.fire()
@@ -125,7 +125,7 @@ func (s *Shares) inherit(l *shareLead) {
 // refusal returns the error for acks without locks. The error is retriable while the locks may
 // still arrive in a handover.
 func (s *Shares) refusal(q *shareQueue, notLocked error) error {
-	if l := q.lead; q.Settings.Ordered && !l.inherited && l.doubt.Below > 0 && s.now(l) < share.HandoverTime {
+	if l := q.lead; q.Settings.Ordered && !l.inherited && l.unknownLocks.Below > 0 && s.now(l) < share.HandoverTime {
 		return multiraft.ErrNotLeader
 	}
 	return notLocked

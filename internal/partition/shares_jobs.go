@@ -25,7 +25,7 @@ const (
 
 // lockJobs is Lock for a group with a delivery schedule. It is called with the lock, and releases
 // it meanwhile.
-func (s *Shares) lockJobs(q *shareQueue, t *share.Take, maxBytes int, w *Waiter) (Delivery, error) {
+func (s *Shares) lockJobs(q *shareQueue, t *share.Acquisition, maxBytes int, w *Waiter) (Delivery, error) {
 	d := Delivery{member: t.Member, queue: q}
 	takenBefore := t.Taken
 	settings := q.Settings
@@ -40,7 +40,7 @@ func (s *Shares) lockJobs(q *shareQueue, t *share.Take, maxBytes int, w *Waiter)
 		return d, nil
 	}
 	marks := q.Relock(t, s.now(q.lead))
-	d.unsent = &unsentLocks{member: t.Member, again: len(marks) > 0}
+	d.unsent = &unsentLocks{member: t.Member, relocked: len(marks) > 0}
 	if len(marks) == 0 {
 		q.divide(t, end, w)
 		exact := t.Exact
@@ -64,7 +64,7 @@ func (s *Shares) lockJobs(q *shareQueue, t *share.Take, maxBytes int, w *Waiter)
 		return Delivery{}, multiraft.ErrNotLeader
 	}
 
-	q.takeBack(d.unsent, reader.left)
+	q.undoLocks(d.unsent, reader.left)
 	q.Unlock(t.Member, reader.missing)
 	for _, m := range reader.missing {
 		q.Skip(m.First, m.End)
@@ -88,7 +88,7 @@ func (s *Shares) lockJobs(q *shareQueue, t *share.Take, maxBytes int, w *Waiter)
 // awaits turns a read error into nil if a later fetch can retry the read. It remembers a pending
 // download from object storage.
 func (q *shareQueue) awaits(err error) error {
-	if coming, ok := errors.AsType[*objformat.Coming](err); ok {
+	if coming, ok := errors.AsType[*objformat.Pending](err); ok {
 		q.coming = coming
 		return nil
 	}
@@ -100,7 +100,7 @@ func (q *shareQueue) awaits(err error) error {
 
 // readAhead fills the delivery schedule until it has enough jobs for t. Once any job is ready, it
 // stops after jobReadBytes. It also stops when the settings change, because end depends on them.
-func (s *Shares) readAhead(q *shareQueue, t *share.Take, end int64) error {
+func (s *Shares) readAhead(q *shareQueue, t *share.Acquisition, end int64) error {
 	settings := q.Settings
 	for spent := 0; spent < jobReadBytes || spent < jobStepBytes && q.Ready(end, 1) == 0; {
 		r := q.BeginReading(t, end)

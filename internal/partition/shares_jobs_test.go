@@ -25,7 +25,7 @@ func newJobWorker(c *cluster, rules share.Rules) *jobWorker {
 // take returns the offsets that a fetch locks.
 func (w *jobWorker) take() (offsets []int64) {
 	w.c.t.Helper()
-	d, err := w.c.leader.p.Shares().Lock(&w.ShareMember, &share.Take{Member: w.ID, Most: 100}, 1<<20, nil)
+	d, err := w.c.leader.p.Shares().Lock(&w.ShareMember, &share.Acquisition{Member: w.ID, Most: 100}, 1<<20, nil)
 	if err != nil {
 		w.c.t.Fatal(err)
 	}

@@ -216,7 +216,7 @@ func (t *Tier) offload() {
 		}
 		return nil
 	})
-	if p.health.Unfit() {
+	if p.health.Ineligible() {
 		p.m.enqueue(p, taskRepair)
 	}
 }
@@ -230,7 +230,7 @@ const probePause = 100 * time.Millisecond
 func (t *Tier) present(list *objformat.List, from, to int64) int64 {
 	m := t.p.m
 	end, err := objformat.View{Cache: m.cfg.Bucket.Cache, Folder: t.Folder(), List: list}.Present(from, to)
-	if _, coming := errors.AsType[*objformat.Coming](err); !coming {
+	if _, coming := errors.AsType[*objformat.Pending](err); !coming {
 		t.missed.CompareAndSwap(false, err != nil)
 	} else if !t.probing.Swap(true) {
 		m.cfg.Clock.AfterFunc(probePause, func() {

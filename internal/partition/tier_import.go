@@ -133,7 +133,7 @@ func (t *Tier) appendImported(step *Import) error {
 	if err != nil || len(missing) == 0 {
 		return err
 	}
-	if err := p.append(g, missing, func(b []byte) error { return g.Append(b, extent.Place{}, true) }); err != nil {
+	if err := p.append(g, missing, func(b []byte) error { return g.Append(b, extent.Location{}, true) }); err != nil {
 		return p.storageFailed("appending to", err)
 	}
 	return nil

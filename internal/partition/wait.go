@@ -9,8 +9,8 @@ import "sync"
 type Waiter struct {
 	c chan struct{}
 
-	mu     sync.Mutex
-	places map[*waitList]*waitNode
+	mu      sync.Mutex
+	entries map[*waitList]*waitNode
 }
 
 // waitList is a ring of a partition's waiters.
@@ -47,13 +47,13 @@ func (w *Waiter) C() <-chan struct{} { return w.c }
 func (p *Partition) Wait(offset int64, committed bool, w *Waiter) {
 	l := &p.waiters
 	w.mu.Lock()
-	if w.places == nil {
-		w.places = make(map[*waitList]*waitNode)
+	if w.entries == nil {
+		w.entries = make(map[*waitList]*waitNode)
 	}
-	n := w.places[l]
+	n := w.entries[l]
 	if n == nil {
 		n = &waitNode{w: w}
-		w.places[l] = n
+		w.entries[l] = n
 	}
 	w.mu.Unlock()
 
@@ -75,8 +75,8 @@ func (p *Partition) Wait(offset int64, committed bool, w *Waiter) {
 // Cancel ends w's wait for this partition.
 func (p *Partition) Cancel(w *Waiter) {
 	w.mu.Lock()
-	n := w.places[&p.waiters]
-	delete(w.places, &p.waiters)
+	n := w.entries[&p.waiters]
+	delete(w.entries, &p.waiters)
 	w.mu.Unlock()
 	if n != nil {
 		p.waiters.remove(n)
@@ -86,10 +86,10 @@ func (p *Partition) Cancel(w *Waiter) {
 // Cancel ends all waits. A firing under way may still arrive.
 func (w *Waiter) Cancel() {
 	w.mu.Lock()
-	places := w.places
-	w.places = nil
+	waitNodes := w.entries
+	w.entries = nil
 	w.mu.Unlock()
-	for l, n := range places {
+	for l, n := range waitNodes {
 		l.remove(n)
 	}
 }

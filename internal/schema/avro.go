@@ -48,7 +48,7 @@ type avroType struct {
 
 	fields   []avroField
 	symbols  []string
-	places   map[string]int // the index of each field or symbol
+	indexes  map[string]int // the index of each field or symbol
 	item     *avroType      // of an array or a map
 	branches []*avroType
 	overlaps bool // the JSON of a value may fit several branches
@@ -165,7 +165,7 @@ func (p avroParser) define(t *avroType, space string) error {
 	if own := t.source.get("namespace"); own.is('"') {
 		space = own.text
 	}
-	t.avroName, t.places = nameIn(space, t.source.str("name")), map[string]int{}
+	t.avroName, t.indexes = nameIn(space, t.source.str("name")), map[string]int{}
 	if len(t.space)+len(t.name) > maxAvroName {
 		return fmt.Errorf("the schema has a name with more than %d bytes", maxAvroName)
 	}
@@ -199,7 +199,7 @@ func (t *avroType) readSymbols() (err error) {
 		return fmt.Errorf("the enum %s needs a list of symbols", t.full())
 	}
 	for _, symbol := range t.symbols {
-		if err := t.addPlace(symbol); err != nil {
+		if err := t.addMember(symbol); err != nil {
 			return err
 		}
 	}
@@ -216,7 +216,7 @@ func (p avroParser) fields(t *avroType) (err error) {
 	}
 	for _, source := range list.items {
 		f := avroField{name: source.str("name"), source: source}
-		if err := t.addPlace(f.name); err != nil {
+		if err := t.addMember(f.name); err != nil {
 			return err
 		}
 		if f.of, err = p.parse(source.get("type"), t.space); err == nil {
@@ -234,11 +234,11 @@ func (p avroParser) fields(t *avroType) (err error) {
 }
 
 // addMember adds the next field or symbol.
-func (t *avroType) addPlace(name string) error {
-	if _, twice := t.places[name]; twice {
+func (t *avroType) addMember(name string) error {
+	if _, twice := t.indexes[name]; twice {
 		return fmt.Errorf("%s has %.100s twice", t.full(), name)
 	}
-	t.places[name] = len(t.places)
+	t.indexes[name] = len(t.indexes)
 	return checkAvroName(name)
 }
 

@@ -32,7 +32,7 @@ func (t *avroType) compare(c *comparison, writer format) {
 	case t.kind == "enum" && t.source.str("default") == "":
 		c.once(t, w, func() {
 			c.spend(len(w.symbols))
-			missing := slices.DeleteFunc(slices.Clone(w.symbols), func(s string) bool { _, ok := t.places[s]; return ok })
+			missing := slices.DeleteFunc(slices.Clone(w.symbols), func(s string) bool { _, ok := t.indexes[s]; return ok })
 			if len(missing) > 0 {
 				c.differ("the reader's enum %s has no default, and lacks %s", t.full(), strings.Join(missing, ", "))
 			}
@@ -72,7 +72,7 @@ func (t *avroType) compareFields(c *comparison, w *avroType) {
 		c.spend(1 + len(f.aliases))
 		var found []int
 		for _, name := range append([]string{f.name}, f.aliases...) {
-			if i, ok := w.places[name]; ok {
+			if i, ok := w.indexes[name]; ok {
 				found = append(found, i)
 			}
 		}

@@ -35,12 +35,12 @@ func appendSized[T string | []byte](b []byte, v T) []byte {
 }
 
 // typeMismatch says that a value does not match a type. Its message is built only if no other branch matches.
-type misfit struct {
+type typeMismatch struct {
 	t *avroType
 	v *tree
 }
 
-func (m misfit) Error() string {
+func (m typeMismatch) Error() string {
 	want := []string{strings.TrimSpace(m.t.describe() + " " + m.t.logical)}
 	if len(m.t.branches) > 0 {
 		want = nil
@@ -52,12 +52,12 @@ func (m misfit) Error() string {
 }
 
 // nestedError is an error in a field or an item.
-type inside struct {
+type nestedError struct {
 	name string
 	err  error
 }
 
-func (e inside) Error() string { return fmt.Sprintf("%.100s: %v", e.name, e.err) }
+func (e nestedError) Error() string { return fmt.Sprintf("%.100s: %v", e.name, e.err) }
 
 func (o *avroOutput) append(b []byte, t *avroType, v *tree, depth int) (_ []byte, err error) {
 	switch o.steps += 1 + len(v.text)/256 + len(v.keys)/16; {
@@ -79,7 +79,7 @@ func (o *avroOutput) append(b []byte, t *avroType, v *tree, depth int) (_ []byte
 				name, b = v.keys[i], appendSized(b, v.keys[i])
 			}
 			if b, err = o.append(b, t.item, item, depth+1); err != nil {
-				return nil, inside{name, err}
+				return nil, nestedError{name, err}
 			}
 		}
 		return append(b, 0), nil
@@ -87,13 +87,13 @@ func (o *avroOutput) append(b []byte, t *avroType, v *tree, depth int) (_ []byte
 	if b, ok := o.leaf(b, t, v); ok {
 		return b, nil
 	}
-	return nil, misfit{t, v}
+	return nil, typeMismatch{t, v}
 }
 
 // union takes the first branch that fits. A value may also name its branch, as in the
 // specification's JSON: {"string": "x"}. Where branches overlap, the name counts first.
 func (o *avroOutput) union(b []byte, t *avroType, v *tree, depth int) ([]byte, error) {
-	why := error(misfit{t, v})
+	why := error(typeMismatch{t, v})
 	nameFirst := t.overlaps && !o.inDefault
 	for _, named := range []bool{nameFirst, !nameFirst} {
 		for i, branch := range t.branches {
@@ -103,14 +103,14 @@ func (o *avroOutput) union(b []byte, t *avroType, v *tree, depth int) ([]byte, e
 					continue
 				}
 				inner = v.items[0]
-			} else if o.yields(branch, t, v) {
+			} else if o.losesPrecision(branch, t, v) {
 				continue
 			}
 			out, err := o.append(binary.AppendVarint(b, int64(i)), branch, inner, depth)
 			if err == nil || o.steps > maxParts {
 				return out, err
 			}
-			if _, other := err.(misfit); !other && (!nameFirst || named || namedBranch(t, v) < 0) {
+			if _, other := err.(typeMismatch); !other && (!nameFirst || named || namedBranch(t, v) < 0) {
 				why = err
 			}
 		}
@@ -119,7 +119,7 @@ func (o *avroOutput) union(b []byte, t *avroType, v *tree, depth int) ([]byte, e
 }
 
 // losesPrecision reports whether a branch would round a number that another one of its union keeps better.
-func (o *avroOutput) yields(branch, union *avroType, v *tree) bool {
+func (o *avroOutput) losesPrecision(branch, union *avroType, v *tree) bool {
 	bits := map[string]int{"float": 32, "double": 64}[branch.kind]
 	if bits == 0 || !v.is('0') {
 		return false
@@ -143,8 +143,8 @@ var (
 func (o *avroOutput) record(b []byte, t *avroType, v *tree, depth int) (_ []byte, err error) {
 	outer := o.inDefault
 	for _, key := range v.keys {
-		if _, ok := t.places[key]; !ok && !outer {
-			return nil, inside{key, errNoField}
+		if _, ok := t.indexes[key]; !ok && !outer {
+			return nil, nestedError{key, errNoField}
 		}
 	}
 	for _, f := range t.fields {
@@ -154,12 +154,12 @@ func (o *avroOutput) record(b []byte, t *avroType, v *tree, depth int) (_ []byte
 			value = f.source.get("default")
 		}
 		if value == nil {
-			return nil, inside{f.name, errMissing}
+			return nil, nestedError{f.name, errMissing}
 		}
 		o.inDefault = outer || !given
 		b, err = o.append(b, f.of, value, depth)
 		if o.inDefault = outer; err != nil {
-			return nil, inside{f.name, err}
+			return nil, nestedError{f.name, err}
 		}
 	}
 	return b, nil
@@ -191,7 +191,7 @@ func (o *avroOutput) leaf(b []byte, t *avroType, v *tree) (_ []byte, ok bool) {
 	case "string":
 		return appendSized(b, v.text), v.is('"')
 	case "enum":
-		i, ok := t.places[v.text]
+		i, ok := t.indexes[v.text]
 		return binary.AppendVarint(b, int64(i)), ok && v.is('"')
 	case "bytes":
 		raw, ok := o.bytes(t, v)

@@ -38,7 +38,7 @@ func (t *avroType) normal() []byte { return avroPrinter{sorted: true}.print(t) }
 
 func (t *avroType) printNormalized() (string, error) { return string(t.normal()), nil }
 
-func (t *avroType) essence() []byte {
+func (t *avroType) looseForm() []byte {
 	return avroPrinter{sorted: true}.printIn(style{byValue: true}, t)
 }
 

@@ -20,7 +20,7 @@ func (s *Schema) Unreadable(writer *Schema) []string {
 	if s.Type != writer.Type {
 		return []string{fmt.Sprintf("the reader's schema is %s, and the writer's is %s", s.Type, writer.Type)}
 	}
-	c := &comparison{verdicts: map[pair]bool{}}
+	c := &comparison{results: map[pair]bool{}}
 	if err := c.run(s.format, writer.format); err != nil {
 		return []string{err.Error()}
 	}
@@ -37,7 +37,7 @@ type comparison struct {
 	path         []string
 	steps, depth int
 	quiet        bool // an alternative is being tried
-	verdicts     map[pair]bool
+	results      map[pair]bool
 	assumed      []pair // pairs that are compatible if the enclosing ones are
 }
 
@@ -54,14 +54,14 @@ func (c *comparison) run(reader, writer format) (err error) {
 
 func (c *comparison) differ(format string, args ...any) {
 	if c.failures++; !c.quiet && len(c.differences) < maxDifferences {
-		place := "/"
+		position := "/"
 		for _, name := range c.path {
-			place += fmt.Sprintf("%.100s/", name)
-			if len(place) > 500 {
+			position += fmt.Sprintf("%.100s/", name)
+			if len(position) > 500 {
 				break
 			}
 		}
-		c.differences = append(c.differences, fmt.Sprintf("at /%s: %.500s", strings.Trim(place, "/"), fmt.Sprintf(format, args...)))
+		c.differences = append(c.differences, fmt.Sprintf("at /%s: %.500s", strings.Trim(position, "/"), fmt.Sprintf(format, args...)))
 	}
 }
 
@@ -95,14 +95,14 @@ func (c *comparison) fits(compare func()) bool {
 // that turns out to be wrong, the results that rest on the assumption are discarded.
 func (c *comparison) once(reader, writer any, compare func()) {
 	key := pair{reader, writer, c.quiet}
-	if ok, known := c.verdicts[key]; !c.spend(1) || known {
+	if ok, known := c.results[key]; !c.spend(1) || known {
 		if !ok {
 			c.failures++
 		}
 		return
 	}
 	before, outer := c.failures, len(c.assumed)
-	c.verdicts[key] = true
+	c.results[key] = true
 	c.depth++
 	compare()
 	c.depth--
@@ -111,8 +111,8 @@ func (c *comparison) once(reader, writer any, compare func()) {
 		return
 	}
 	for _, inner := range c.assumed[outer:] {
-		delete(c.verdicts, inner)
+		delete(c.results, inner)
 	}
 	clear(c.assumed[outer:])
-	c.verdicts[key], c.assumed = false, c.assumed[:outer]
+	c.results[key], c.assumed = false, c.assumed[:outer]
 }

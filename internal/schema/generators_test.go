@@ -97,7 +97,7 @@ func TestProtobufOfOtherProgramsIsTheSameInAllItsForms(t *testing.T) {
 		roundTrip(t, s, `{"a":1}`)
 		for _, form := range []*Schema{s, parsedAs(t, Protobuf, s.Descriptor())} {
 			printed, err := form.Print()
-			if err != nil || parsedAs(t, Protobuf, printed).Essence() != s.Essence() {
+			if err != nil || parsedAs(t, Protobuf, printed).LooseHash() != s.LooseHash() {
 				t.Errorf("%s\nbecomes %s (%v)", text, printed, err)
 			}
 		}
@@ -110,7 +110,7 @@ func TestProtobufOfOtherProgramsIsTheSameInAllItsForms(t *testing.T) {
 func TestGeneratedCodeLacksTheFeaturesForSources(t *testing.T) {
 	const generated = `edition = "2024"; message M {}`
 	source := parsedAs(t, Protobuf, generated+"option features.default_symbol_visibility = LOCAL_ALL;")
-	if source.Essence() != parsedAs(t, Protobuf, generated).Essence() {
+	if source.LooseHash() != parsedAs(t, Protobuf, generated).LooseHash() {
 		t.Error("a producer would not find the text that it was generated from")
 	}
 }
@@ -143,7 +143,7 @@ func TestNormalizedSpellingsHaveOneText(t *testing.T) {
 		a, b := parsedAs(t, of, texts[0]), parsedAs(t, of, texts[1])
 		first, _ := a.PrintNormalized()
 		second, _ := b.PrintNormalized()
-		if first != second || a.Essence() != b.Essence() || parsedAs(t, of, first).Essence() != a.Essence() {
+		if first != second || a.LooseHash() != b.LooseHash() || parsedAs(t, of, first).LooseHash() != a.LooseHash() {
 			t.Errorf("%s\n%s", first, second)
 		}
 	}
@@ -156,7 +156,7 @@ func TestOrdersWithAMeaningChangeTheEssence(t *testing.T) {
 		{`enum E { A=1; B=2; }`, `enum E { B=2; A=1; }`},
 		{`{"const":9007199254740992}`, `{"const":9007199254740993}`},
 	} {
-		if of := Guess(texts[0]); parsedAs(t, of, texts[0]).Essence() == parsedAs(t, of, texts[1]).Essence() {
+		if of := Guess(texts[0]); parsedAs(t, of, texts[0]).LooseHash() == parsedAs(t, of, texts[1]).LooseHash() {
 			t.Errorf("%s counts as %s", texts[0], texts[1])
 		}
 	}
@@ -193,7 +193,7 @@ func TestAParserReadsAnImportAgainOnlyIfItHasChanged(t *testing.T) {
 			t.Errorf("%s: %v", of, why)
 		}
 		var other Parser
-		last, c := parse(&other, inner), &comparison{verdicts: map[pair]bool{}}
+		last, c := parse(&other, inner), &comparison{results: map[pair]bool{}}
 		if of != JSON {
 			first = parse(&other, inner)
 		}

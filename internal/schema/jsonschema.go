@@ -58,13 +58,13 @@ type evaluator struct {
 	unsure error // a pattern could not be evaluated
 	// timeBudget is the time that is left for patterns that need backtracking. Comparisons have none, because their
 	// results must not depend on the load of the machine.
-	patience time.Duration
+	timeBudget time.Duration
 }
 
 // jsonImports finds the documents that $ref names.
 type jsonImports struct {
 	all                    []Import
-	mends                  bool // whether violations of the draft are repaired
+	repairs                bool // whether violations of the draft are repaired
 	tuples                 bool // whether convertTuples is applied
 	objects, paths, weight int
 }
@@ -99,8 +99,8 @@ func (l *jsonImports) read(address, text string) (source *tree, doc any, err err
 		return nil, nil, errors.New("the schema has too many values for their depth: shorten its lists, or move them to its definitions")
 	}
 	doc, err = jsonschema.UnmarshalJSON(strings.NewReader(text))
-	if l.mends {
-		mend(doc, cmp.Or(address, jsonBase))
+	if l.repairs {
+		repair(doc, cmp.Or(address, jsonBase))
 	}
 	if l.tuples {
 		convertTuples(doc)
@@ -130,14 +130,14 @@ func (l *jsonImports) measure(t *tree, path, depth int) {
 func (p *Parser) parseJSONSchema(text string) (s *jsonSchema, err error) {
 	last := p.json
 	p.json = nil // A compiler is not used again after an error.
-	if last != nil && last.room > len(text) {
+	if last != nil && last.budget > len(text) {
 		if s, err = last.compile(text); err == nil {
 			p.json = last
 			return s, nil
 		}
 	}
-	for _, mends := range []bool{false, true} {
-		c := newJSONCompiler(p.imports, mends)
+	for _, repairs := range []bool{false, true} {
+		c := newJSONCompiler(p.imports, repairs)
 		if s, err = c.compile(text); err == nil {
 			p.json = c
 			return s, nil
@@ -159,17 +159,17 @@ type jsonCompiler struct {
 	address   string // of the next schema
 	// budget is how many more bytes of schemas this compiler takes before it is replaced. It keeps all of them in
 	// memory.
-	room int
+	budget int
 }
 
-func newJSONCompiler(imports []Import, mends bool) *jsonCompiler {
+func newJSONCompiler(imports []Import, repairs bool) *jsonCompiler {
 	e := new(evaluator)
 	c := &jsonCompiler{
-		compiler: jsonschema.NewCompiler(), loader: &jsonImports{all: imports, mends: mends, tuples: true},
+		compiler: jsonschema.NewCompiler(), loader: &jsonImports{all: imports, repairs: repairs, tuples: true},
 		evaluator: e, address: jsonBase,
 	}
 	for _, i := range imports {
-		c.room += len(i.Text) / 2
+		c.budget += len(i.Text) / 2
 	}
 	c.compiler.DefaultDraft(jsonschema.Draft7)
 	c.compiler.UseLoader(c.loader)
@@ -191,8 +191,8 @@ func (c *jsonCompiler) compile(text string) (*jsonSchema, error) {
 	if err != nil {
 		return nil, oneLine(err)
 	}
-	c.room -= len(text)
-	c.address = fmt.Sprint(jsonBase, c.room)
+	c.budget -= len(text)
+	c.address = fmt.Sprint(jsonBase, c.budget)
 	s.meter(reflect.ValueOf(s.root))
 	return s, s.invalid
 }
@@ -346,11 +346,11 @@ func (p *pattern) MatchString(s string) bool {
 // backtrack matches by the rules of ECMAScript. ok is false if the pattern is not valid, or if the
 // time is used up.
 func (p *pattern) backtrack(s string) (matches, ok bool) {
-	if p.of.patience <= 0 || len(p.text) > maxPattern || p.of.steps > maxSteps {
+	if p.of.timeBudget <= 0 || len(p.text) > maxPattern || p.of.steps > maxSteps {
 		return false, false
 	}
 	began := time.Now()
-	defer func() { p.of.patience -= time.Since(began) }()
+	defer func() { p.of.timeBudget -= time.Since(began) }()
 	if p.backtracking == nil {
 		compiled, err := regexp2.Compile(p.text, regexp2.ECMAScript|regexp2.Unicode)
 		if err != nil { // Only the older syntax takes needless escapes.
@@ -361,7 +361,7 @@ func (p *pattern) backtrack(s string) (matches, ok bool) {
 		}
 		p.backtracking = compiled
 	}
-	p.backtracking.MatchTimeout = p.of.patience
+	p.backtracking.MatchTimeout = p.of.timeBudget
 	matches, err := p.backtracking.MatchString(s)
 	return matches, err == nil
 }
@@ -369,7 +369,7 @@ func (p *pattern) backtrack(s string) (matches, ok bool) {
 // check returns why a value does not fit the schema, or why that can't be told.
 func (s *jsonSchema) check(value any) (err error) {
 	_, unsure := s.evaluate(func() {
-		s.patience = maxBacktracking
+		s.timeBudget = maxBacktracking
 		err = s.validate(s.root, value)
 	})
 	return cmp.Or(unsure, err)
@@ -381,7 +381,7 @@ func (s *jsonSchema) evaluate(f func()) (steps int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.steps, s.unsure = 1, nil
-	s.patience = 0
+	s.timeBudget = 0
 	if f(); s.steps > maxSteps {
 		return s.steps, errTooComplex
 	}
@@ -394,7 +394,7 @@ func (s *jsonSchema) normal() []byte { return s.source.append(nil, style{sorted:
 
 func (s *jsonSchema) printNormalized() (string, error) { return string(s.normal()), nil }
 
-func (s *jsonSchema) essence() []byte {
+func (s *jsonSchema) looseForm() []byte {
 	return s.source.append(nil, style{sorted: true, byValue: true})
 }
 

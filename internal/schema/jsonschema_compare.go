@@ -73,7 +73,7 @@ type jsonComparison struct {
 
 func (s *jsonSchema) compare(c *comparison, writer format) {
 	w := writer.(*jsonSchema)
-	jsonComparison{c, s, w}.place(s.root, w.root)
+	jsonComparison{c, s, w}.compareRules(s.root, w.root)
 }
 
 // narrow adds rules to w, with those that they include.
@@ -94,7 +94,7 @@ func (c jsonComparison) narrow(w written, rules ...*rule) written {
 }
 
 // compareRules compares the reader's rule for a path in a value with all rules of the writer for it.
-func (c jsonComparison) place(r *rule, writer ...*rule) {
+func (c jsonComparison) compareRules(r *rule, writer ...*rule) {
 	var key []byte
 	for _, w := range writer {
 		key = fmt.Appendf(key, "%p", w)
@@ -103,7 +103,7 @@ func (c jsonComparison) place(r *rule, writer ...*rule) {
 }
 
 func (c jsonComparison) follows(r *rule, writer ...*rule) bool {
-	return c.fits(func() { c.place(r, writer...) })
+	return c.fits(func() { c.compareRules(r, writer...) })
 }
 
 func (c jsonComparison) admits(r *rule, w written) {
@@ -141,7 +141,7 @@ func (c jsonComparison) admits(r *rule, w written) {
 	}
 	if w.kinds&stringKind != 0 {
 		c.counts(r, w, "Length", func(o *rule) (*int, *int) { return o.MinLength, o.MaxLength })
-		c.demand(r.Pattern != nil, "pattern", w, func(o *rule) bool { return o.Pattern != nil && o.Pattern.String() == r.Pattern.String() })
+		c.checkConstraint(r.Pattern != nil, "pattern", w, func(o *rule) bool { return o.Pattern != nil && o.Pattern.String() == r.Pattern.String() })
 	}
 	if w.kinds&arrays != 0 {
 		c.arrays(r, w)
@@ -152,7 +152,7 @@ func (c jsonComparison) admits(r *rule, w written) {
 }
 
 // checkConstraint reports a keyword of the reader as a difference, unless a rule of the writer implies it.
-func (c jsonComparison) demand(has bool, keyword string, w written, follows func(*rule) bool) {
+func (c jsonComparison) checkConstraint(has bool, keyword string, w written, follows func(*rule) bool) {
 	if has && !w.some(follows) {
 		c.differ("the reader's %s is new, stricter or different, so it may refuse values of the writer", keyword)
 	}
@@ -207,8 +207,8 @@ func (c jsonComparison) combined(r *rule, w written) {
 			}
 		}
 	}
-	c.demand(r.Not != nil && kindsOf(r.Not)&w.kinds != 0, "not", w, func(o *rule) bool { return o.Not != nil && c.follows(o.Not, r.Not) })
-	c.demand(r.If != nil, "if, then or else", w, func(o *rule) bool {
+	c.checkConstraint(r.Not != nil && kindsOf(r.Not)&w.kinds != 0, "not", w, func(o *rule) bool { return o.Not != nil && c.follows(o.Not, r.Not) })
+	c.checkConstraint(r.If != nil, "if, then or else", w, func(o *rule) bool {
 		return c.same(r.If, o.If) && c.follows(r.Then, o.Then) && c.follows(r.Else, o.Else)
 	})
 	if r.DynamicRef != nil || r.RecursiveRef != nil || r.UnevaluatedItems != nil || r.UnevaluatedProperties != nil && combines(r) {
@@ -234,20 +234,20 @@ func (c jsonComparison) choose(choice []*rule, w written) {
 func (c jsonComparison) numbers(r *rule, w written) {
 	// beyond reports whether sign*(have-want) has at least the sign least.
 	beyond := func(have, want *big.Rat, sign, least int) bool { return have != nil && sign*have.Cmp(want) >= least }
-	c.demand(r.Minimum != nil, "minimum", w, func(o *rule) bool {
+	c.checkConstraint(r.Minimum != nil, "minimum", w, func(o *rule) bool {
 		return beyond(o.Minimum, r.Minimum, 1, 0) || beyond(o.ExclusiveMinimum, r.Minimum, 1, 0)
 	})
-	c.demand(r.Maximum != nil, "maximum", w, func(o *rule) bool {
+	c.checkConstraint(r.Maximum != nil, "maximum", w, func(o *rule) bool {
 		return beyond(o.Maximum, r.Maximum, -1, 0) || beyond(o.ExclusiveMaximum, r.Maximum, -1, 0)
 	})
-	c.demand(r.ExclusiveMinimum != nil, "exclusiveMinimum", w, func(o *rule) bool {
+	c.checkConstraint(r.ExclusiveMinimum != nil, "exclusiveMinimum", w, func(o *rule) bool {
 		return beyond(o.Minimum, r.ExclusiveMinimum, 1, 1) || beyond(o.ExclusiveMinimum, r.ExclusiveMinimum, 1, 0)
 	})
-	c.demand(r.ExclusiveMaximum != nil, "exclusiveMaximum", w, func(o *rule) bool {
+	c.checkConstraint(r.ExclusiveMaximum != nil, "exclusiveMaximum", w, func(o *rule) bool {
 		return beyond(o.Maximum, r.ExclusiveMaximum, -1, 1) || beyond(o.ExclusiveMaximum, r.ExclusiveMaximum, -1, 0)
 	})
 	divides := func(n *big.Rat) bool { return n != nil && new(big.Rat).Quo(n, r.MultipleOf).IsInt() }
-	c.demand(r.MultipleOf != nil, "multipleOf", w, func(o *rule) bool {
+	c.checkConstraint(r.MultipleOf != nil, "multipleOf", w, func(o *rule) bool {
 		return divides(o.MultipleOf) || w.kinds&fractions == 0 && divides(big.NewRat(1, 1))
 	})
 }
@@ -255,12 +255,12 @@ func (c jsonComparison) numbers(r *rule, w written) {
 // counts compares the keywords minWHAT and maxWHAT.
 func (c jsonComparison) counts(r *rule, w written, what string, of func(*rule) (least, most *int)) {
 	least, most := of(r)
-	c.demand(least != nil && *least > 0, "min"+what, w, func(o *rule) bool { n, _ := of(o); return n != nil && *n >= *least })
-	c.demand(most != nil, "max"+what, w, func(o *rule) bool { _, n := of(o); return n != nil && *n <= *most })
+	c.checkConstraint(least != nil && *least > 0, "min"+what, w, func(o *rule) bool { n, _ := of(o); return n != nil && *n >= *least })
+	c.checkConstraint(most != nil, "max"+what, w, func(o *rule) bool { _, n := of(o); return n != nil && *n <= *most })
 }
 
 // constraintFields are the indexes of the fields of a rule that decide which values it admits.
-var demands = func() (indexes []int) {
+var constraintFields = func() (indexes []int) {
 	notes := strings.Fields("DraftVersion Location ID Anchor Format Title Description Default Comment ReadOnly WriteOnly Examples Deprecated")
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[rule]()) {
 		if f.IsExported() && !slices.Contains(notes, f.Name) {
@@ -278,7 +278,7 @@ func (c jsonComparison) same(a, b *rule) bool {
 	x, y := reflect.ValueOf(a).Elem(), reflect.ValueOf(b).Elem()
 	return c.fits(func() {
 		c.once(a, b, func() {
-			if slices.ContainsFunc(demands, func(i int) bool { return !c.equal(x.Field(i), y.Field(i)) }) {
+			if slices.ContainsFunc(constraintFields, func(i int) bool { return !c.equal(x.Field(i), y.Field(i)) }) {
 				c.failures++
 			}
 		})
@@ -300,7 +300,7 @@ func (c jsonComparison) equal(x, y reflect.Value) bool {
 	case *rule:
 		return c.same(v, y.Interface().(*rule))
 	case *listing:
-		return v.sum == y.Interface().(*listing).sum
+		return v.checksum == y.Interface().(*listing).checksum
 	case *pattern, *big.Rat:
 		return fmt.Sprint(v) == fmt.Sprint(y.Interface())
 	}

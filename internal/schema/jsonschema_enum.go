@@ -19,11 +19,11 @@ const keyStep = 16
 // listing stands for an enum or a const among a rule's extensions. The validator itself would
 // compare a value with each listed one, and count no steps.
 type listing struct {
-	of     *evaluator
-	values []any
-	keys   []string          // of the values, sorted
-	sum    [sha256.Size]byte // of the keys
-	steps  int               // for reading all values
+	of       *evaluator
+	values   []any
+	keys     []string          // of the values, sorted
+	checksum [sha256.Size]byte // of the keys
+	steps    int               // for reading all values
 }
 
 // list replaces the const and the enum of a rule by listings, in this order.
@@ -35,7 +35,7 @@ func (s *evaluator) list(r *rule) {
 		}
 		slices.Sort(l.keys)
 		all := strings.Join(l.keys, ",")
-		l.sum, l.steps = sha256.Sum256([]byte(all)), len(all)/keyStep
+		l.checksum, l.steps = sha256.Sum256([]byte(all)), len(all)/keyStep
 		r.Extensions = append(r.Extensions, l)
 	}
 	if r.Const != nil && (r.Ref == nil || r.DraftVersion >= 2019) { // earlier drafts ignore what stands beside $ref

@@ -40,8 +40,8 @@ func itemRule(r *rule, i int) *rule {
 
 func (c jsonComparison) arrays(r *rule, w written) {
 	c.counts(r, w, "Items", func(o *rule) (*int, *int) { return o.MinItems, o.MaxItems })
-	c.demand(r.UniqueItems, "uniqueItems", w, func(o *rule) bool { return o.UniqueItems })
-	c.demand(r.Contains != nil, "contains", w, func(o *rule) bool {
+	c.checkConstraint(r.UniqueItems, "uniqueItems", w, func(o *rule) bool { return o.UniqueItems })
+	c.checkConstraint(r.Contains != nil, "contains", w, func(o *rule) bool {
 		return c.same(r.Contains, o.Contains) && reflect.DeepEqual(r.MinContains, o.MinContains) && reflect.DeepEqual(r.MaxContains, o.MaxContains)
 	})
 	listed := 0
@@ -61,7 +61,7 @@ func (c jsonComparison) arrays(r *rule, w written) {
 		if i == listed {
 			name = "*"
 		}
-		c.at(name, func() { c.place(itemRule(r, i), writer...) })
+		c.at(name, func() { c.compareRules(itemRule(r, i), writer...) })
 	}
 }
 
@@ -96,7 +96,7 @@ func (c jsonComparison) propertyRules(s *jsonSchema, name string, rules ...*rule
 
 func (c jsonComparison) objects(r *rule, w written) {
 	c.counts(r, w, "Properties", func(o *rule) (*int, *int) { return o.MinProperties, o.MaxProperties })
-	c.demand(r.PropertyNames != nil, "propertyNames", w, func(o *rule) bool { return c.follows(r.PropertyNames, o.PropertyNames) })
+	c.checkConstraint(r.PropertyNames != nil, "propertyNames", w, func(o *rule) bool { return c.follows(r.PropertyNames, o.PropertyNames) })
 	names, required := slices.Collect(maps.Keys(r.Properties)), map[string]bool{}
 	for _, o := range w.rules {
 		names = slices.AppendSeq(names, maps.Keys(o.Properties))
@@ -118,7 +118,7 @@ func (c jsonComparison) objects(r *rule, w written) {
 		c.at(name, func() {
 			writer := c.propertyRules(c.writer, name, w.rules...)
 			for _, own := range c.propertyRules(c.reader, name, r) {
-				c.place(own, writer...)
+				c.compareRules(own, writer...)
 			}
 		})
 	}
@@ -149,7 +149,7 @@ func (c jsonComparison) unnamed(r *rule, w written) {
 	}
 	patterns := c.patternRules(r)
 	for _, text := range slices.Sorted(maps.Keys(patterns)) {
-		c.demand(!c.follows(patterns[text]), "patternProperties "+text, w, func(o *rule) bool {
+		c.checkConstraint(!c.follows(patterns[text]), "patternProperties "+text, w, func(o *rule) bool {
 			if matched := c.patternRules(o)[text]; matched != nil {
 				return c.follows(patterns[text], matched)
 			}
@@ -157,7 +157,7 @@ func (c jsonComparison) unnamed(r *rule, w written) {
 		})
 	}
 	own := otherProperties(r)
-	c.demand(!c.follows(own), "additionalProperties", w, func(o *rule) bool { return covers(own, o, patterns) })
+	c.checkConstraint(!c.follows(own), "additionalProperties", w, func(o *rule) bool { return covers(own, o, patterns) })
 }
 
 // dependents returns what an object with a property must also have and obey, in any draft.
@@ -171,7 +171,7 @@ func (c jsonComparison) dependencies(r *rule, w written, required map[string]boo
 		slices.Sorted(maps.Keys(r.DependentRequired)), slices.Sorted(maps.Keys(r.DependentSchemas))) {
 		names, rules := dependents(r, name)
 		never := slices.Contains(c.propertyRules(c.writer, name, w.rules...), nothing)
-		c.demand(!never, "dependency of "+name, w, func(o *rule) bool {
+		c.checkConstraint(!never, "dependency of "+name, w, func(o *rule) bool {
 			have, obeyed := dependents(o, name)
 			return c.spend(len(names)*len(have)/16) &&
 				!slices.ContainsFunc(names, func(n string) bool { return !required[n] && !slices.Contains(have, n) }) &&

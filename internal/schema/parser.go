@@ -56,10 +56,10 @@ func (p *Parser) Parse(of Type, text string, imports ...Import) (_ *Schema, err 
 // replaced from time to time.
 func (p *Parser) Renew(s *Schema) *Schema {
 	old, ok := s.format.(*jsonSchema)
-	if !ok || p.json == nil || p.json.room <= 0 || p.json.evaluator == old.evaluator || !slices.Equal(old.imports, p.imports) {
+	if !ok || p.json == nil || p.json.budget <= 0 || p.json.evaluator == old.evaluator || !slices.Equal(old.imports, p.imports) {
 		return s
 	}
-	if text, _ := old.print(); len(text) < p.json.room {
+	if text, _ := old.print(); len(text) < p.json.budget {
 		if renewed, err := p.Parse(JSON, text, old.imports...); err == nil {
 			return renewed
 		}

@@ -26,12 +26,12 @@ var (
 
 	edition2024 = regexp.MustCompile(`^(\s*edition\s*=\s*["'])2024`)
 	// wordsOf2024 finds strings, and in its groups the keywords that the edition 2024 has added.
-	wordsOf2024 = regexp.MustCompile(unsaid.String() + `|\b(export|local)\s+(?:message|enum)\s+\w|\bimport\s+(option)\b`)
+	wordsOf2024 = regexp.MustCompile(commentOrString.String() + `|\b(export|local)\s+(?:message|enum)\s+\w|\bimport\s+(option)\b`)
 )
 
 // withoutComments replaces the comments of a text by spaces, and keeps its lines.
 func withoutComments(text string) string {
-	return unsaid.ReplaceAllStringFunc(text, func(s string) string {
+	return commentOrString.ReplaceAllStringFunc(text, func(s string) string {
 		if s[0] == '/' {
 			return " " + strings.Repeat("\n", strings.Count(s, "\n"))
 		}
@@ -52,7 +52,7 @@ func (t protoTexts) offerMeta() bool {
 // lacksMeta reports whether a text has options of metaFile without importing it, as those of Kafka
 // Connect's converter have.
 func lacksMeta(text string) bool {
-	return usesMeta.MatchString(text) && usesMeta.MatchString(unsaid.ReplaceAllString(text, " ")) &&
+	return usesMeta.MatchString(text) && usesMeta.MatchString(commentOrString.ReplaceAllString(text, " ")) &&
 		!importsMeta.MatchString(withoutComments(text))
 }
 

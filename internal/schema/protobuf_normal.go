@@ -35,7 +35,7 @@ func normalBytes(file *descriptorpb.FileDescriptorProto) []byte {
 
 func isMapEntry(m *descriptorpb.DescriptorProto) bool { return m.GetOptions().GetMapEntry() }
 
-func (p *protoFile) essence() []byte {
+func (p *protoFile) looseForm() []byte {
 	file := p.sorted()
 	eachMessage(file.MessageType, sortFields)
 	if file.GetEdition() >= descriptorpb.Edition_EDITION_2024 { // protoc leaves these out of generated code.
@@ -70,8 +70,8 @@ func (p *protoFile) sorted() *descriptorpb.FileDescriptorProto {
 	file := protodesc.ToFileDescriptorProto(p.file)
 	given := file.Dependency
 	file.Dependency = slices.Sorted(slices.Values(given))
-	for i, place := range file.PublicDependency {
-		file.PublicDependency[i] = int32(slices.Index(file.Dependency, given[place]))
+	for i, position := range file.PublicDependency {
+		file.PublicDependency[i] = int32(slices.Index(file.Dependency, given[position]))
 	}
 	slices.Sort(file.PublicDependency)
 	sortEnums(file.EnumType)
@@ -116,13 +116,13 @@ func sortFields(m *descriptorpb.DescriptorProto) {
 		}
 		return int64(first[o].GetNumber())
 	})
-	places := map[*descriptorpb.OneofDescriptorProto]int32{}
+	indexes := map[*descriptorpb.OneofDescriptorProto]int32{}
 	for i, o := range m.OneofDecl {
-		places[o] = int32(i)
+		indexes[o] = int32(i)
 	}
 	for _, f := range m.Field {
 		if f.OneofIndex != nil {
-			f.OneofIndex = new(places[given[*f.OneofIndex]])
+			f.OneofIndex = new(indexes[given[*f.OneofIndex]])
 		}
 	}
 }

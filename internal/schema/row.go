@@ -55,7 +55,7 @@ func (s *Schema) typedCell(column string, cell *tree) *tree {
 }
 
 func (t *avroType) takes(field string, v *tree) bool {
-	if i, ok := t.places[field]; ok && t.kind == "record" {
+	if i, ok := t.indexes[field]; ok && t.kind == "record" {
 		return t.fields[i].of.fits(v)
 	}
 	if t.kind == "map" {

@@ -61,7 +61,7 @@ type format interface {
 	printNormalized() (string, error)
 	// normal and looseForm return the canonical forms that Normal and LooseHash hash.
 	normal() []byte
-	essence() []byte
+	looseForm() []byte
 	// takes reports whether a field of the values may have v, which is a text or null.
 	takes(field string, v *tree) bool
 	describes(record string) bool
@@ -122,14 +122,14 @@ func (s *Schema) Normal() [sha256.Size]byte { return sha256.Sum256(s.format.norm
 
 // LooseHash is like Normal, but also ignores how numbers are written, and the order of Protobuf's enums, oneofs and
 // reservations.
-func (s *Schema) Essence() [sha256.Size]byte { return sha256.Sum256(s.format.essence()) }
+func (s *Schema) LooseHash() [sha256.Size]byte { return sha256.Sum256(s.format.looseForm()) }
 
 // ResolvedLooseHash is LooseHash with the imported Avro types written out.
-func (s *Schema) ResolvedEssence() [sha256.Size]byte {
+func (s *Schema) ResolvedLooseHash() [sha256.Size]byte {
 	if t, ok := s.format.(*avroType); ok {
 		return sha256.Sum256(avroPrinter{sorted: true, resolved: true}.printIn(style{byValue: true}, t))
 	}
-	return s.Essence()
+	return s.LooseHash()
 }
 
 // PrintNormalized is Print with those parts sorted whose order has no meaning.
@@ -163,13 +163,13 @@ func (s *Schema) Encode(id uint32, json []byte) (_ []byte, err error) {
 }
 
 // commentOrString matches the comments and string literals of a .proto file, whose braces are not syntax.
-var unsaid = regexp.MustCompile(`(?s)//[^\n]*|/\*.*?\*/|"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'`)
+var commentOrString = regexp.MustCompile(`(?s)//[^\n]*|/\*.*?\*/|"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'`)
 
 // spacing matches what commentOrString does, and spaces.
-var spacing = regexp.MustCompile(unsaid.String() + `|\s+`)
+var spacing = regexp.MustCompile(commentOrString.String() + `|\s+`)
 
 // TokenHash returns a hash of a text, which need not be valid, without its comments and the spaces outside its strings.
-func Words(text string) [sha256.Size]byte {
+func TokenHash(text string) [sha256.Size]byte {
 	return sha256.Sum256(spacing.ReplaceAllFunc([]byte(text), func(found []byte) []byte {
 		if found[0] == '"' || found[0] == '\'' {
 			return found
@@ -182,7 +182,7 @@ func Words(text string) [sha256.Size]byte {
 func tooComplex(text string) bool {
 	depth, inOption, name, dots := 0, 0, 0, 0
 	last, gap := ' ', false
-	for _, c := range unsaid.ReplaceAllString(text, " ") {
+	for _, c := range commentOrString.ReplaceAllString(text, " ") {
 		switch {
 		case unicode.IsSpace(c) || c == '(' || c == ')': // these may stand around the dots of a name
 			gap = true

@@ -24,7 +24,7 @@ type tree struct {
 
 func (t *tree) is(kind byte) bool { return t != nil && t.kind == kind }
 
-func (t *tree) place(key string) int {
+func (t *tree) indexOf(key string) int {
 	if t.index != nil {
 		return t.index[key] - 1
 	}
@@ -32,7 +32,7 @@ func (t *tree) place(key string) int {
 }
 
 func (t *tree) get(key string) *tree {
-	if i := t.place(key); i >= 0 {
+	if i := t.indexOf(key); i >= 0 {
 		return t.items[i]
 	}
 	return nil
@@ -51,7 +51,7 @@ func (t *tree) set(key string, v *tree) {
 	if v == nil {
 		return
 	}
-	if i := t.place(key); i >= 0 {
+	if i := t.indexOf(key); i >= 0 {
 		t.items[i] = v
 		return
 	}

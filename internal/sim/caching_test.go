@@ -71,7 +71,7 @@ func TestRandomPowerCutsOfOneNodeLoseNoCachedRecord(t *testing.T) {
 		if !w.w.Run(5*time.Minute, n.Ended) {
 			w.t.Fatalf("these clients do not come to their end: %q (%v)%s", n.Open(), w.w.Failed, w.w.Describe())
 		}
-		broken, _ := n.Judge()
+		broken, _ := n.Violations()
 		for _, b := range broken {
 			w.t.Error(b)
 		}

@@ -67,7 +67,7 @@ type Total struct {
 }
 
 // Passed returns whether the campaign has tested all required cases, without a violation.
-func (t Total) Sound() bool { return t.Runs > 0 && t.Violations == 0 && len(t.Missing) == 0 }
+func (t Total) Passed() bool { return t.Runs > 0 && t.Violations == 0 && len(t.Missing) == 0 }
 
 // options returns the options of the i-th run.
 func (c Campaign) options(i uint64) Options {

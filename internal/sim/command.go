@@ -156,11 +156,11 @@ func simMany(o simOptions, out io.Writer) error {
 		},
 	}.Run()
 	fmt.Fprint(out, t)
-	return verdict(o, t, out)
+	return campaignError(o, t, out)
 }
 
 // campaignError returns the error with which a campaign ends, or nil.
-func verdict(o simOptions, t Total, out io.Writer) error {
+func campaignError(o simOptions, t Total, out io.Writer) error {
 	switch {
 	case t.Violations > 0:
 		return fmt.Errorf("%d of %d runs broke a promise", t.Violations, t.Runs)

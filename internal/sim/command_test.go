@@ -19,7 +19,7 @@ func TestAFaultThatWasNotDrawnFailsOnlyOnDemand(t *testing.T) {
 		{total: Total{Runs: enoughSeeds, Violations: 1}, fails: true},
 	} {
 		var out strings.Builder
-		err := verdict(simOptions{allFaults: c.demanded}, c.total, &out)
+		err := campaignError(simOptions{allFaults: c.demanded}, c.total, &out)
 		if (err != nil) != c.fails || strings.HasPrefix(out.String(), "note: ") != c.noted {
 			t.Errorf("%+v: %v, %q", c, err, &out)
 		}

@@ -52,11 +52,11 @@ func (w *world) finish() {
 		w.Run(2*w.set.scrub+5*time.Second, nil)
 	}
 	w.untilEqual()
-	if w.Failed == nil && w.Change != nil && !w.AnyRuined() {
+	if w.Failed == nil && w.Change != nil && !w.AnyUnrecoverable() {
 		w.CheckQuorums()
 		w.untilEqual() // that takes time, in which a member may have committed an offset
 	}
-	if w.Failed == nil && w.set.balanced && !w.AnyRuined() {
+	if w.Failed == nil && w.set.balanced && !w.AnyUnrecoverable() {
 		if !w.Run(w.Bound(checks.EqualWithin), w.Balanced) && w.Failed == nil {
 			w.Fail("partitions still move %v after healing: %s", w.Bound(checks.EqualWithin), w.Describe())
 		}

@@ -40,7 +40,7 @@ func TestWritersGoOnAfterALateRequestHasFencedThem(t *testing.T) {
 			if !s.w.Run(time.Minute, n.Ended) {
 				t.Fatalf("%s: these clients do not come to their end: %q (%v)", n, n.Open(), s.w.Failed)
 			}
-			if broken, _ := n.Judge(); len(broken) > 0 {
+			if broken, _ := n.Violations(); len(broken) > 0 {
 				t.Errorf("%q", broken)
 			}
 		}

@@ -90,7 +90,7 @@ func TestTwoFencedReplicasDoNotBecomeAMajority(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := newMover(t, 5, 1, 2, 3, 4, 5)
 			m.w.Config.Current = true
-			m.findNoNodeSick() // The controller must stay behind the broken links.
+			m.expectNoDegradedNode() // The controller must stay behind the broken links.
 			m.lead(5, metadata.MetadataTopic)
 			m.lead(1, "t")
 			fence := func(node int32) {

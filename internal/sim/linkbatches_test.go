@@ -45,14 +45,14 @@ func TestADamagedOffsetShowsAtTheEndOfAnAnswer(t *testing.T) {
 			return nil, nil
 		}
 		l.Sleep(time.Second)
-		sound := p.End + 1
+		intact := p.End + 1
 		for range 8 {
 			p.Append(record.NewBuilder().Add(1, nil, nil))
 		}
 		h, _ := record.ParseHeader(p.Batches[11])
 		record.SetOffset(p.Batches[11], h.BaseOffset+4, h.LeaderEpoch)
 		l.Sleep(time.Second)
-		l.require(l.replicas(1, "t", 0, sound)[0].HighWatermark() == sound, "the mirror has gone on")
+		l.require(l.replicas(1, "t", 0, intact)[0].HighWatermark() == intact, "the mirror has gone on")
 		l.awaitStatus("a damaged batch")
 	}, see.install)
 }

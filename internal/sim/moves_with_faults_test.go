@@ -65,7 +65,7 @@ func (c faultyMove) run(t *testing.T, victim int32, fault string) {
 	m := mover{trial{s, t}}
 	m.must(m.Topic("t", 1, int16(len(c.from)), "", c.from...))
 	if c.late {
-		m.findNoNodeSick() // The controller must stay behind the broken link.
+		m.expectNoDegradedNode() // The controller must stay behind the broken link.
 	}
 	m.lead(5, metadata.MetadataTopic)
 	m.lead(1, "t")

@@ -95,7 +95,7 @@ func (s *settings) tuneBroker(c *broker.Config) {
 
 func (s *settings) tunePartitions(c *partition.ManagerConfig) {
 	c.Limits = s.limits
-	c.Limits.AgendaJobs = 8
+	c.Limits.ScheduleJobs = 8
 	configs := c.Configs
 	c.Configs = func(topic string) partition.TopicConfig {
 		tc := configs(topic)
@@ -110,7 +110,7 @@ func (s *settings) tunePartitions(c *partition.ManagerConfig) {
 		if tc.Compaction.Only {
 			tc.Segment.RetentionBytes = -1 // as in a server, which does the same to __consumer_offsets
 		}
-		if topic == checks.LetterTopic || topic == checks.JobsTopic {
+		if topic == checks.DeadLetterTopic || topic == checks.JobsTopic {
 			tc.Segment.RetentionBytes = -1 // all dead-letter records and jobs are checked in the end
 		}
 		tc.Compaction.MinDirtyRatio, tc.Compaction.DeleteRetention = s.dirtyRatio, s.tombstones

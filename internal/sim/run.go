@@ -96,7 +96,7 @@ func Run(o Options) (res Result) {
 		return res
 	}
 	if o.Sick {
-		w.playSickness()
+		w.playGrayFailure()
 	} else if w.Start(); w.Storm != nil {
 		if !w.Run(time.Duration(len(w.Plan)+1)*w.Bound(checks.WritableWithin), w.Storm.Over) {
 			w.Fail("the power has not failed as often as planned, %v", w.Describe())
@@ -113,12 +113,12 @@ func Run(o Options) (res Result) {
 	w.Collect()
 	w.Counts["messages"] = w.Messages
 	countProbes(w.Counts, reached)
-	w.checkWorth()
+	w.checkNotVacuous()
 	return res
 }
 
 // checkNotVacuous fails a run that has not tested anything.
-func (w *world) checkWorth() {
+func (w *world) checkNotVacuous() {
 	if w.Failed != nil {
 		return
 	}

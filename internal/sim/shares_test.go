@@ -61,7 +61,7 @@ func (s queueTrial) sharer(id string) *partition.ShareMember {
 // takes locks records, which must be those that want lists as "first-last#count".
 func (s queueTrial) takes(node int32, id string, most int64, want string) *partition.Delivery {
 	s.t.Helper()
-	d, err := s.on(node).Lock(s.sharer(id), &share.Take{Member: id, Most: most, Exact: true}, 1<<20, nil)
+	d, err := s.on(node).Lock(s.sharer(id), &share.Acquisition{Member: id, Most: most, Exact: true}, 1<<20, nil)
 	var got []string
 	for _, m := range d.Locked {
 		got = append(got, fmt.Sprintf("%d-%d#%d", m.First, m.End-1, m.Count))
@@ -157,8 +157,8 @@ func TestShareGroupsOfAFullPartitionSurviveASnapshot(t *testing.T) {
 func scatteredRetries(created share.Op) share.Op {
 	op := share.Op{Kind: share.Settle, Group: created.Group, Stamp: created.Stamp}
 	for at := created.Start; len(op.Marks) < 200_000; at += 10 {
-		op.Marks = append(op.Marks, share.Mark{First: at, End: at + 1, Fate: share.Fate{Count: 1}},
-			share.Mark{First: at + 1, End: at + 10, Fate: share.Fate{Status: share.Done}})
+		op.Marks = append(op.Marks, share.Mark{First: at, End: at + 1, RecordState: share.RecordState{Count: 1}},
+			share.Mark{First: at + 1, End: at + 10, RecordState: share.RecordState{Status: share.Done}})
 	}
 	return op
 }

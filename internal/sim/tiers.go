@@ -92,7 +92,7 @@ func newTiers(w *world, r *rand.Rand) *tiers {
 // settle waits until all backups are complete, and the object store has no unreferenced objects.
 func (t *tiers) settle() {
 	w, left := t.w, "nothing"
-	for end := w.Clock.Now().Add(2 * time.Minute); left != "" && w.Failed == nil && !w.AnyRuined(); w.Run(time.Second, nil) {
+	for end := w.Clock.Now().Add(2 * time.Minute); left != "" && w.Failed == nil && !w.AnyUnrecoverable(); w.Run(time.Second, nil) {
 		backups, _, _ := objformat.ListBackups(context.Background(), w.Config.Store)
 		if i := slices.IndexFunc(backups, func(b objformat.Backup) bool { return b.State != objformat.Done }); i >= 0 {
 			left = fmt.Sprint(backups[i])

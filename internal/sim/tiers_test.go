@@ -398,7 +398,7 @@ func TestADownloadOutlivesItsFetch(t *testing.T) {
 func TestDeadLettersDoNotTakeADownloadForAFailure(t *testing.T) {
 	long.Test(t)
 	r := Run(Options{Seed: firstTieredSeed + 311, Trace: func(line string) {
-		if strings.Contains(line, "dead letters") && strings.Contains(line, new(objformat.Coming).Error()) {
+		if strings.Contains(line, "dead letters") && strings.Contains(line, new(objformat.Pending).Error()) {
 			t.Error(line)
 		}
 	}})

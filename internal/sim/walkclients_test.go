@@ -48,7 +48,7 @@ func TestRandomClients(t *testing.T) {
 			if !w.w.Run(5*time.Minute, n.Ended) {
 				w.t.Fatalf("%s: these clients do not come to their end: %q (%v)%s", n, n.Open(), w.w.Failed, w.w.Describe())
 			}
-			broken, acknowledged := n.Judge()
+			broken, acknowledged := n.Violations()
 			for _, b := range broken {
 				w.t.Error(b)
 			}

@@ -41,7 +41,7 @@ func newWorld(o Options) *world {
 		return newDisasterWorld(o)
 	}
 	if o.Sick {
-		return newSickWorld(o)
+		return newGrayFailureWorld(o)
 	}
 	draw := engine.RandStreams(o.Seed)
 	if o.Power {

@@ -124,21 +124,21 @@ func matrix(ctx context.Context, o options, bin string, programs []*program) ([]
 	if err := c.prepareGaps(ctx, programs); err != nil {
 		return nil, fmt.Errorf("preparing the case gaps: %w", err)
 	}
-	rows, err := c.judgeClients(ctx, o, slices.DeleteFunc(slices.Clone(programs), (*program).serializers))
+	rows, err := c.testClients(ctx, o, slices.DeleteFunc(slices.Clone(programs), (*program).serializers))
 	if err != nil {
 		return nil, err
 	}
-	more, err := c.judgeSerializers(ctx, o, programs)
+	more, err := c.testSerializers(ctx, o, programs)
 	return append(rows, more...), err
 }
 
 // testClients runs programs first without TLS, then over TLS with authentication.
-func (c *cluster) judgeClients(ctx context.Context, o options, programs []*program) (rows []row, err error) {
+func (c *cluster) testClients(ctx context.Context, o options, programs []*program) (rows []row, err error) {
 	if len(programs) == 0 {
 		return nil, nil
 	}
 	if !o.tlsOnly {
-		if rows, err = c.judgeAll(ctx, o, o.jobs, programs); err != nil {
+		if rows, err = c.testPrograms(ctx, o, o.jobs, programs); err != nil {
 			return nil, err
 		}
 	}
@@ -154,7 +154,7 @@ func (c *cluster) judgeClients(ctx context.Context, o options, programs []*progr
 	if err := c.addUsers(ctx, secure); err != nil {
 		return nil, fmt.Errorf("creating users: %w", err)
 	}
-	logins, err := c.judgeAll(ctx, o, 2*o.jobs, secure) // they mostly wait for the ends of their sessions
+	logins, err := c.testPrograms(ctx, o, 2*o.jobs, secure) // they mostly wait for the ends of their sessions
 	if err != nil {
 		return nil, err
 	}
@@ -172,7 +172,7 @@ func (c *cluster) judgeClients(ctx context.Context, o options, programs []*progr
 
 // testPrograms runs programs, those that fail once more by themselves, and returns a row for each
 // client.
-func (c *cluster) judgeAll(ctx context.Context, o options, slots int, programs []*program) ([]row, error) {
+func (c *cluster) testPrograms(ctx context.Context, o options, slots int, programs []*program) ([]row, error) {
 	began, kills := time.Now(), c.kills
 	c.runAll(o, slots, programs)
 	fmt.Printf("ran in %v; %d nodes killed, the longest was back after %v\n", time.Since(began).Round(time.Second),
@@ -182,11 +182,11 @@ func (c *cluster) judgeAll(ctx context.Context, o options, slots int, programs [
 	}
 	var rows []row
 	for _, p := range programs {
-		judged := p.rows(ctx, o.ci, c)
-		if o.peer == "" && p.outcome.ran() && slices.ContainsFunc(judged, row.failed) {
-			judged = p.secondRun(o, c, judged)
+		evaluated := p.rows(ctx, o.ci, c)
+		if o.peer == "" && p.outcome.ran() && slices.ContainsFunc(evaluated, row.failed) {
+			evaluated = p.secondRun(o, c, evaluated)
 		}
-		rows = append(rows, judged...)
+		rows = append(rows, evaluated...)
 	}
 	return rows, ctx.Err()
 }

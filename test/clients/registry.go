@@ -18,7 +18,7 @@ func (p *program) serializers() bool { return p.Registry }
 
 // testSerializers runs programs with the schema registry: over TLS, and as users that may use only
 // the topics and subjects with their own names. ACLs stay enforced, so this is the last run.
-func (c *cluster) judgeSerializers(ctx context.Context, o options, programs []*program) ([]row, error) {
+func (c *cluster) testSerializers(ctx context.Context, o options, programs []*program) ([]row, error) {
 	programs = slices.DeleteFunc(slices.Clone(programs), func(p *program) bool { return !p.serializers() })
 	if len(programs) == 0 || c.peer {
 		return nil, nil
@@ -44,7 +44,7 @@ func (c *cluster) judgeSerializers(ctx context.Context, o options, programs []*p
 	if err := c.setMode(ctx, config.AuthorizerEnforce); err != nil {
 		return nil, fmt.Errorf("enforcing ACLs: %w", err)
 	}
-	rows, err := c.judgeAll(ctx, o, o.jobs, programs)
+	rows, err := c.testPrograms(ctx, o, o.jobs, programs)
 	for i := range rows {
 		rows[i].login = "all, with ACLs"
 	}

@@ -36,7 +36,7 @@ const oneCase = `{"toolchain": ["sh"], "clients": [{"name": "fake", "cases": ["a
 func execIt(t *testing.T, ctx context.Context, p *program, ci bool) row {
 	t.Helper()
 	p.got, p.outcome = p.exec(ctx, options{dir: t.TempDir(), cache: t.TempDir()}, "", nil)
-	return p.judge(p.Clients[0], ci)
+	return p.evaluate(p.Clients[0], ci)
 }
 
 func TestWhatAProgramPrintsIsComparedWithItsManifest(t *testing.T) {
@@ -118,7 +118,7 @@ func TestAMissingToolchainIsASkipUnlessItShouldBeThere(t *testing.T) {
 	}
 	p := folder(t, strings.Replace(oneCase, `"sh"`, `"`+none+`"`, 1), "")
 	p.outcome = missing(p.Toolchain, nil)
-	if r := p.judge(p.Clients[0], true); r.result() != "skipped" {
+	if r := p.evaluate(p.Clients[0], true); r.result() != "skipped" {
 		t.Errorf("a missing toolchain in CI: %s %q", r.result(), r.failures)
 	}
 }
@@ -181,7 +181,7 @@ func TestTheTableNamesEachLimitOnceAndNoCase(t *testing.T) {
 		{Client: "a", Case: "admin", Result: "ok", Detail: "cannot delete groups"},
 		{Client: "a", Case: "transactions", Result: "unsupported", Detail: "no transactional producer"},
 	}
-	plain, overTLS := p.judge(p.Clients[0], true), p.judge(p.Clients[0], true)
+	plain, overTLS := p.evaluate(p.Clients[0], true), p.evaluate(p.Clients[0], true)
 	got := newTable(withLogins([]row{plain}, []row{overTLS})).markdown()
 	if want := "| cannot delete groups; no transactional producer |\n"; !strings.HasSuffix(got, want) {
 		t.Errorf("the table does not end with %q:\n%s", want, got)
@@ -212,7 +212,7 @@ func TestRunsOverTLSAreCountedWithTheClientsRow(t *testing.T) {
 		{Client: "b", Version: "1", Case: "create-topic", Result: "ok"},
 		{Client: "b", Version: "1", Case: "session", Result: "failed", Detail: "no end"},
 	}
-	rows := withLogins([]row{{client: "a", ok: 1, cases: 1}, {client: "b", ok: 1, cases: 1}}, []row{q.judge(q.Clients[0], true)})
+	rows := withLogins([]row{{client: "a", ok: 1, cases: 1}, {client: "b", ok: 1, cases: 1}}, []row{q.evaluate(q.Clients[0], true)})
 	if len(rows) != 2 || len(q.Clients) != 1 || rows[0].login != "" || rows[0].failed() {
 		t.Errorf("a client without a login: %+v", rows)
 	}

@@ -31,7 +31,7 @@ func (o *outcome) ran() bool { return o == nil || !o.skipped && !o.installing }
 func (p *program) rows(ctx context.Context, ci bool, c *cluster) []row {
 	var out []row
 	for _, cl := range p.Clients {
-		r := p.judge(cl, ci)
+		r := p.evaluate(cl, ci)
 		if r.skipped == "" {
 			for _, l := range p.got {
 				codec, isCodec := strings.CutPrefix(l.Case, codecCase)
@@ -56,7 +56,7 @@ func (p *program) rows(ctx context.Context, ci bool, c *cluster) []row {
 }
 
 // evaluate compares the cases of a client with the expected ones.
-func (p *program) judge(c client, ci bool) row {
+func (p *program) evaluate(c client, ci bool) row {
 	r := row{client: c.Name, cases: len(c.Cases)}
 	if p.overTLS {
 		r.login = p.Login

@@ -51,7 +51,7 @@ var allowedBatches = []batchAllowance{
 }
 
 // intactRecords describes the records of sendShape when they are stored unchanged.
-const soundRecords = `; 0 now-3000 "k0"="the first value"; 1 now-1000 "k1"="the second value" h:"1" n:""; 2 now-2000 "k2"="the third value"`
+const intactRecords = `; 0 now-3000 "k0"="the first value"; 1 now-1000 "k1"="the second value" h:"1" n:""; 2 now-2000 "k2"="the third value"`
 
 // Chronik must accept, refuse and store batches of every shape as Kafka does.
 func TestBatchesAreTakenAsByKafka(t *testing.T) {
@@ -107,7 +107,7 @@ func TestBatchesAreTakenAsByKafka(t *testing.T) {
 	for _, s := range batchgen.Shapes() { // the shapes must be what batchgen says of them
 		for _, from := range []map[string]string{kafka, ours} {
 			got := from["plain: "+s.Name]
-			if s.Sound && (!strings.HasPrefix(got, "stored: ") || !strings.HasSuffix(got, soundRecords)) {
+			if s.Valid && (!strings.HasPrefix(got, "stored: ") || !strings.HasSuffix(got, intactRecords)) {
 				t.Errorf("%s should be accepted unchanged: %s", s.Name, got)
 			}
 			if s.Refused && !strings.HasPrefix(got, "refused: ") {

@@ -242,7 +242,7 @@ func ackCases(of func(*worker, ...ack) kmsg.Request) []testCase {
 }
 
 func shareAcknowledgeCases() []testCase {
-	letters := func(copies string) func(*scene) {
+	deadLetters := func(copies string) func(*scene) {
 		return func(s *scene) {
 			to := "dlq." + s.name("t")
 			s.topic(to, 1, "errors.deadletterqueue.group.enable", "true")
@@ -253,18 +253,18 @@ func shareAcknowledgeCases() []testCase {
 				w := q.worker("one")
 				w.send(w.taking())
 				w.try("rejected", w.acknowledging(acked(0, 0, reject), acked(1, 1, release)))
-				s.record("its letter", s.letter(to, 0))
+				s.record("its letter", s.deadLetter(to, 0))
 				w.send(w.taking())
 				w.try("released for the last time", w.acknowledging(acked(1, 1, release)))
-				s.record("the letter at the limit", s.letter(to, 1))
+				s.record("the letter at the limit", s.deadLetter(to, 1))
 			}, "errors.deadletterqueue.topic.name", to, "errors.deadletterqueue.copy.record.enable", copies, "share.delivery.count.limit", "2")(s)
 		}
 	}
-	return []testCase{{name: "dead letters", from: 2, play: letters("false")}, {name: "dead letters with copies", from: 2, play: letters("true")}}
+	return []testCase{{name: "dead letters", from: 2, play: deadLetters("false")}, {name: "dead letters with copies", from: 2, play: deadLetters("true")}}
 }
 
 // letter waits for a record of a topic, and returns its parts.
-func (s *scene) letter(topic string, offset int64) (parts tree) {
+func (s *scene) deadLetter(topic string, offset int64) (parts tree) {
 	leader, _ := s.leader(topic, 0)
 	req := at(s.fetchOf(topic, 0, offset), 12)
 	req.MinBytes, req.MaxWaitMillis = 1, 20_000

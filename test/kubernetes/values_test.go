@@ -83,7 +83,7 @@ func TestValuesAreChecked(t *testing.T) {
 	if out := r.must(dryRun + "-f bucket.yaml --set podLabels.a=b,settings.num-partitions=2"); strings.Contains(out, "WARNING") {
 		t.Errorf("known values are taken for unknown ones:\n%s", out)
 	}
-	for values, remedy := range map[string]string{
+	for values, suggestion := range map[string]string{
 		"settings.kafka-addr=sasl_plaintext://0.0.0.0:9092":    "admin.secretName",
 		"listeners.default.protocol=sasl_plaintext":            "admin.secretName",
 		"listeners.default.protocol=ssl":                       "tls.secretName",
@@ -94,7 +94,7 @@ func TestValuesAreChecked(t *testing.T) {
 		"tls.certManager.issuerRef.name=a":                     "enabled=true",
 		"image.tag=v0.4.0,zones.fromNodes=true":                "0.5.0",
 	} {
-		r.refused(dryRun+"--set '"+values+"'", remedy)
+		r.refused(dryRun+"--set '"+values+"'", suggestion)
 	}
 	r.must(`pod() { helm template orders $CHART -s templates/statefulset.yaml --set tls.secretName=c,nodes=$1 | grep -v replicas:; }
 		pod 3 >three; pod 4 | diff three -`)

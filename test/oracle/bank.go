@@ -25,19 +25,19 @@ type Bank struct {
 	cancel  context.CancelFunc
 	done    sync.WaitGroup
 
-	mu      sync.Mutex
-	fates   map[string]fate
-	commits []int         // by teller
-	last    error         // the last error of a transfer, which may be temporary
-	changed chan struct{} // closed at the next commit
+	mu       sync.Mutex
+	outcomes map[string]transferOutcome
+	commits  []int         // by teller
+	last     error         // the last error of a transfer, which may be temporary
+	changed  chan struct{} // closed at the next commit
 }
 
 // transferOutcome is the outcome of a transfer as reported to its client.
-type fate int
+type transferOutcome int
 
 const (
-	transferAborted   fate = iota // or never told to commit
-	transferUncertain             // told to commit, without an answer that says whether it has
+	transferAborted   transferOutcome = iota // or never told to commit
+	transferUncertain                        // told to commit, without an answer that says whether it has
 	transferCommitted
 )
 
@@ -50,7 +50,7 @@ const transferTime = 30 * time.Second
 func StartBank(brokers []string, topics map[string]int32, tellers int) *Bank {
 	ctx, cancel := context.WithCancel(context.Background())
 	b := &Bank{brokers: brokers, topics: topics, names: slices.Sorted(maps.Keys(topics)), closing: make(chan struct{}), cancel: cancel,
-		fates: map[string]fate{}, commits: make([]int, tellers), changed: make(chan struct{})}
+		outcomes: map[string]transferOutcome{}, commits: make([]int, tellers), changed: make(chan struct{})}
 	for id := range tellers {
 		b.done.Go(func() { b.teller(ctx, id) })
 	}
@@ -75,7 +75,7 @@ func (b *Bank) teller(ctx context.Context, id int) {
 			cl, err = kgo.NewClient(kgo.SeedBrokers(b.brokers...), kgo.TransactionalID(TellerID(id)), kgo.TransactionTimeout(transferTime),
 				kgo.MetadataMinAge(50*time.Millisecond), kgo.DialTimeout(2*time.Second), kgo.ProducerLinger(0))
 		}
-		var end fate
+		var end transferOutcome
 		if err == nil {
 			end, err = b.transfer(ctx, cl, id, n)
 		}
@@ -114,16 +114,16 @@ func (b *Bank) committed(teller int) bool {
 	}
 }
 
-func (b *Bank) book(transfer string, f fate) fate {
+func (b *Bank) book(transfer string, f transferOutcome) transferOutcome {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.fates[transfer] = f
+	b.outcomes[transfer] = f
 	return f
 }
 
 // transfer carries out the n-th transfer of a teller. With an error the client can't be used any
 // more. Every fifth transfer is aborted.
-func (b *Bank) transfer(ctx context.Context, cl *kgo.Client, teller, n int) (fate, error) {
+func (b *Bank) transfer(ctx context.Context, cl *kgo.Client, teller, n int) (transferOutcome, error) {
 	ctx, cancel := context.WithTimeout(ctx, transferTime)
 	defer cancel()
 	name := fmt.Sprintf("%d.%d", teller, n)
@@ -232,7 +232,7 @@ func (b *Bank) Audit(ctx context.Context) (committed, uncertain int, err error) 
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, f := range b.fates {
+	for _, f := range b.outcomes {
 		switch f {
 		case transferCommitted:
 			committed++
@@ -240,12 +240,12 @@ func (b *Bank) Audit(ctx context.Context) (committed, uncertain int, err error) 
 			uncertain++
 		}
 	}
-	return committed, uncertain, checkTransfers(b.fates, seen).Err()
+	return committed, uncertain, checkTransfers(b.outcomes, seen).Err()
 }
 
 // checkTransfers compares the amounts that a reader of committed records has seen, by transfer,
 // with the outcomes that the tellers were told.
-func checkTransfers(fates map[string]fate, seen map[string][]int) Violations {
+func checkTransfers(outcomes map[string]transferOutcome, seen map[string][]int) Violations {
 	var bad Violations
 	report := func(format string, args ...any) {
 		if len(bad) < maxReported {
@@ -253,7 +253,7 @@ func checkTransfers(fates map[string]fate, seen map[string][]int) Violations {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(seen)) {
-		f, ok := fates[name]
+		f, ok := outcomes[name]
 		amounts := seen[name]
 		switch {
 		case !ok:
@@ -264,8 +264,8 @@ func checkTransfers(fates map[string]fate, seen map[string][]int) Violations {
 			report("transfer %s is there in part, or more than once: %v", name, amounts)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(fates)) {
-		if fates[name] == transferCommitted && len(seen[name]) == 0 {
+	for _, name := range slices.Sorted(maps.Keys(outcomes)) {
+		if outcomes[name] == transferCommitted && len(seen[name]) == 0 {
 			report("transfer %s was committed, and is lost", name)
 		}
 	}

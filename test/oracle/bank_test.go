@@ -7,7 +7,7 @@ import (
 
 // The audit must find each kind of violation, and nothing else.
 func TestTornTransfersAreFound(t *testing.T) {
-	fates := map[string]fate{"0.0": transferCommitted, "0.1": transferAborted, "0.2": transferUncertain}
+	outcomes := map[string]transferOutcome{"0.0": transferCommitted, "0.1": transferAborted, "0.2": transferUncertain}
 	for name, c := range map[string]struct {
 		seen map[string][]int
 		want string
@@ -22,7 +22,7 @@ func TestTornTransfersAreFound(t *testing.T) {
 		"of nobody":            {map[string][]int{"0.0": {-1, 1}, "x": {0}}, "nobody sent it"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			err := checkTransfers(fates, c.seen).Err()
+			err := checkTransfers(outcomes, c.seen).Err()
 			if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
 				t.Errorf("%v, want %q", err, c.want)
 			}

@@ -19,18 +19,18 @@ import (
 
 // endpoint has the addresses by which clients reach the cluster: those of the brokers, or the address
 // of a load balancer.
-type door struct {
+type endpoint struct {
 	name  string
 	addrs []string
 }
 
-func (d door) client(opts ...kgo.Opt) (*kgo.Client, error) {
+func (d endpoint) client(opts ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(d.addrs...), kgo.MetadataMinAge(250 * time.Millisecond), kgo.MetadataMaxAge(time.Second)}, opts...)...)
 }
 
 // writer sends numbered records to all partitions.
 type writer struct {
-	door
+	endpoint
 	name          string
 	transactional bool // every third transaction is aborted
 	gives         bool // it never repeats a record, and goes on after records without an answer
@@ -43,7 +43,7 @@ const perRound = 20
 
 // write writes until stop is closed or the topic is deleted.
 func (c *check) write(ctx context.Context, w writer, stop <-chan struct{}) error {
-	name := fmt.Sprintf("%s at %s, %s", w.name, w.door.name, c.life)
+	name := fmt.Sprintf("%s at %s, %s", w.name, w.endpoint.name, c.life)
 	cl, err := w.client(append(w.opts, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic(c.topic),
 		kgo.RecordDeliveryTimeout(time.Minute))...)
 	if err != nil {
@@ -105,18 +105,18 @@ func (c *check) round(ctx context.Context, cl *kgo.Client, w writer, name string
 	for _, s := range all {
 		err = errors.Join(err, s.err)
 	}
-	fate := numbered.Acknowledged
+	outcome := numbered.Acknowledged
 	if w.transactional {
 		if abort = abort || err != nil; abort {
-			fate = numbered.Aborted
+			outcome = numbered.Aborted
 		}
 		if err := cl.EndTransaction(ctx, kgo.TransactionEndTry(!abort)); err != nil {
 			return fmt.Errorf("ending a transaction: %w", err)
 		}
 	}
 	for _, s := range all {
-		if s.err == nil || fate == numbered.Aborted {
-			c.ledger.Settle(s.Stream, s.number, fate)
+		if s.err == nil || outcome == numbered.Aborted {
+			c.ledger.Settle(s.Stream, s.number, outcome)
 		}
 	}
 	if w.transactional {
@@ -127,7 +127,7 @@ func (c *check) round(ctx context.Context, cl *kgo.Client, w writer, name string
 
 // reader reads everything, with a new client from time to time.
 type reader struct {
-	door
+	endpoint
 	name      string
 	committed bool
 	group     string // its consumer group; "" if it has none and keeps its offsets itself
@@ -140,7 +140,7 @@ const sessions = 3000
 // read reads until written is closed and all acknowledged records are read, or until the topic is
 // deleted. It returns an error if the cluster answers that an offset is out of range.
 func (c *check) read(ctx context.Context, rd reader, written <-chan struct{}) (*numbered.Reading, error) {
-	name := fmt.Sprintf("%s at %s, %s", rd.name, rd.door.name, c.life)
+	name := fmt.Sprintf("%s at %s, %s", rd.name, rd.endpoint.name, c.life)
 	got := numbered.NewReading(name, rd.committed)
 	for {
 		done, err := c.session(ctx, rd, got, written)

@@ -27,12 +27,12 @@ func TestAReaderLeavesAReplicaThatIsRemoved(t *testing.T) {
 		return
 	}
 	long.Test(t)
-	doors, _ := cluster(t)
+	endpoints, _ := cluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	const topic = "t"
 	var from source
-	cl, err := doors[0].client(kgo.Rack("rack1"), kgo.ConsumeTopics(topic), kgo.FetchMaxWait(100*time.Millisecond), kgo.WithHooks(&from))
+	cl, err := endpoints[0].client(kgo.Rack("rack1"), kgo.ConsumeTopics(topic), kgo.FetchMaxWait(100*time.Millisecond), kgo.WithHooks(&from))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -32,9 +32,9 @@ var foreign = os.Getenv("CHRONIK_PROMISES_BROKERS")
 
 // cluster starts three nodes, each in a rack of its own, which serve clients directly and behind a
 // load balancer.
-func cluster(t *testing.T) ([]door, *proxy.Network) {
+func cluster(t *testing.T) ([]endpoint, *proxy.Network) {
 	if foreign != "" {
-		return []door{{"many addresses", strings.Split(foreign, ",")}}, nil
+		return []endpoint{{"many addresses", strings.Split(foreign, ",")}}, nil
 	}
 	c, err := harness.New(serverBinary, t.TempDir(), 3, "--kafka-config", "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector")
 	if err != nil {
@@ -65,7 +65,7 @@ func cluster(t *testing.T) ([]door, *proxy.Network) {
 		t.Fatal(err)
 	}
 	front.Serve(behind)
-	return []door{{"many addresses", c.Brokers()}, {"one address", []string{front.Addr()}}}, links
+	return []endpoint{{"many addresses", c.Brokers()}, {"one address", []string{front.Addr()}}}, links
 }
 
 // Clients of all kinds write and read while partitions move and change their leaders, and while
@@ -74,8 +74,8 @@ func cluster(t *testing.T) ([]door, *proxy.Network) {
 func TestEveryClientGetsWhatKafkaPromises(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	doors, _ := cluster(t)
-	play(t, doors, nil)
+	endpoints, _ := cluster(t)
+	play(t, endpoints, nil)
 }
 
 // The same holds while links between nodes fail one by one, many in one direction only.
@@ -85,19 +85,19 @@ func TestEveryClientGetsWhatKafkaPromisesWhileLinksFail(t *testing.T) {
 		return
 	}
 	long.Test(t)
-	doors, links := cluster(t)
-	play(t, doors, links)
+	endpoints, links := cluster(t)
+	play(t, endpoints, links)
 }
 
 // play has clients use a cluster through its endpoints. If links is not nil it cuts them meanwhile.
-func play(t *testing.T, doors []door, links *proxy.Network) {
+func play(t *testing.T, endpoints []endpoint, links *proxy.Network) {
 	seconds := long.Or(3, 10)
 	if s := os.Getenv("CHRONIK_PROMISES_SECONDS"); s != "" {
 		seconds, _ = strconv.Atoi(s)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(seconds)*time.Second+3*time.Minute)
 	defer cancel()
-	cl, err := doors[0].client()
+	cl, err := endpoints[0].client()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +108,7 @@ func play(t *testing.T, doors []door, links *proxy.Network) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.start(ctx, writers(doors, run, links != nil), readers(doors, run))
+	c.start(ctx, writers(endpoints, run, links != nil), readers(endpoints, run))
 
 	stop := make(chan struct{})
 	var others sync.WaitGroup
@@ -126,7 +126,7 @@ func play(t *testing.T, doors []door, links *proxy.Network) {
 		}
 	})
 	others.Go(func() {
-		lives, err := recreate(ctx, t, cl, again, func() ([]writer, []reader) { return writers(doors, again, links != nil), readers(doors, again) }, stop)
+		lives, err := recreate(ctx, t, cl, again, func() ([]writer, []reader) { return writers(endpoints, again, links != nil), readers(endpoints, again) }, stop)
 		if t.Log(lives, "topics of the same name"); err != nil || lives < 2 {
 			t.Errorf("%d topics of the same name, %v", lives, err)
 		}
@@ -151,25 +151,25 @@ func play(t *testing.T, doors []door, links *proxy.Network) {
 // writers returns a writer of each kind for each endpoint. While links fail, a plain writer may get no
 // answer, and can't know whether its record was written. With Kafka's brokers the same happens when
 // a leader changes. In these cases plain writers repeat no record.
-func writers(doors []door, name string, linksFail bool) (out []writer) {
+func writers(endpoints []endpoint, name string, linksFail bool) (out []writer) {
 	plain := []kgo.Opt{kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(5)}
 	gives := linksFail || foreign != ""
 	if gives {
 		plain = append(plain, kgo.RecordRetries(0))
 	}
-	for i, d := range doors {
-		out = append(out, writer{door: d, name: "idempotent"}, writer{door: d, name: "plain", gives: gives, opts: plain},
-			writer{door: d, name: "transactional", transactional: true, opts: []kgo.Opt{kgo.TransactionalID(fmt.Sprint(name, i))}})
+	for i, d := range endpoints {
+		out = append(out, writer{endpoint: d, name: "idempotent"}, writer{endpoint: d, name: "plain", gives: gives, opts: plain},
+			writer{endpoint: d, name: "transactional", transactional: true, opts: []kgo.Opt{kgo.TransactionalID(fmt.Sprint(name, i))}})
 	}
 	return out
 }
 
-func readers(doors []door, name string) (out []reader) {
-	for i, d := range doors {
-		out = append(out, reader{door: d, name: "reader"}, reader{door: d, name: "reader of committed records", committed: true},
-			reader{door: d, name: "reader of the nearest replica", opts: []kgo.Opt{kgo.Rack("rack1")}},
-			reader{door: d, name: "member of a classic group", committed: true, group: fmt.Sprint(name, "-classic-", i)},
-			reader{door: d, name: "member of a consumer group", committed: true, group: fmt.Sprint(name, "-consumer-", i), opts: []kgo.Opt{kgo.ServerSideBalancer()}})
+func readers(endpoints []endpoint, name string) (out []reader) {
+	for i, d := range endpoints {
+		out = append(out, reader{endpoint: d, name: "reader"}, reader{endpoint: d, name: "reader of committed records", committed: true},
+			reader{endpoint: d, name: "reader of the nearest replica", opts: []kgo.Opt{kgo.Rack("rack1")}},
+			reader{endpoint: d, name: "member of a classic group", committed: true, group: fmt.Sprint(name, "-classic-", i)},
+			reader{endpoint: d, name: "member of a consumer group", committed: true, group: fmt.Sprint(name, "-consumer-", i), opts: []kgo.Opt{kgo.ServerSideBalancer()}})
 	}
 	return out
 }

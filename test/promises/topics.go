@@ -141,7 +141,7 @@ func (c *check) start(ctx context.Context, writers []writer, readers []reader) {
 			if err != nil {
 				c.t.Error(err)
 			}
-			for _, broken := range c.ledger.Judge(got, c.isDeleted()) {
+			for _, broken := range c.ledger.Violations(got, c.isDeleted()) {
 				c.t.Error(broken)
 			}
 		})

@@ -94,7 +94,7 @@ func simulate(t *testing.T, from, count uint64, short bool) {
 	c := sim.Campaign{From: from, Seeds: count, Brief: short, Failures: 5, Out: &out}
 	c.Jobs, c.Worker = 2, worker(t, "alive") // go test starts this package last, and it runs alone
 	total := c.Run()
-	if !total.Sound() {
+	if !total.Passed() {
 		t.Errorf("%s", out.String())
 	}
 	t.Logf("%s", total)
@@ -179,7 +179,7 @@ func TestWorkersReportWhatOneProcessDoes(t *testing.T) {
 func TestWorkerThatDiesIsAViolation(t *testing.T) {
 	var out strings.Builder
 	total := sim.Campaign{From: 7, Seeds: 3, Whole: true, Brief: brief, Jobs: 2, Worker: worker(t, "dead"), Out: &out}.Run()
-	if total.Violations != 1 || total.Runs != 1 || total.Sound() {
+	if total.Violations != 1 || total.Runs != 1 || total.Passed() {
 		t.Errorf("%d runs, %d violations", total.Runs, total.Violations)
 	}
 	for _, want := range []string{"seed 7: the worker has ended", "exit status 3", "worn out"} {
@@ -196,7 +196,7 @@ func TestPowerCuts(t *testing.T) {
 	const storms = 5
 	var out strings.Builder
 	total := sim.Campaign{From: 1, Seeds: storms, Failures: 3, Power: true, Out: &out}.Run()
-	if !total.Sound() || total.Cuts() < 100*storms {
+	if !total.Passed() || total.Cuts() < 100*storms {
 		t.Errorf("%d power cuts of a whole cluster\n%s", total.Cuts(), out.String())
 	}
 	t.Logf("%s", total)

@@ -24,8 +24,8 @@ type oddTopics struct {
 }
 
 const (
-	soundTopic, oddTopic = "odd-sound", "odd-others"
-	oddPartitions        = 3
+	healthyTopic, oddTopic = "odd-sound", "odd-others"
+	oddPartitions          = 3
 )
 
 // taken is a batch that was acknowledged.
@@ -40,7 +40,7 @@ type taken struct {
 func fillOdd(c *cluster) *oddTopics {
 	c.t.Helper()
 	o := &oddTopics{c: c, began: time.Now().Add(-time.Minute).UnixMilli(), taken: map[string][oddPartitions][]taken{}}
-	c.create(soundTopic, oddPartitions, "retention.ms=-1")
+	c.create(healthyTopic, oddPartitions, "retention.ms=-1")
 	c.create(oddTopic, oddPartitions, "retention.ms=-1") // some records say that they are ancient
 	o.more()
 	if n := len(o.taken[oddTopic][0]); n < 20 {
@@ -54,8 +54,8 @@ func (o *oddTopics) more() {
 	o.c.t.Helper()
 	for _, shape := range batchgen.Shapes() {
 		topic := oddTopic
-		if shape.Sound {
-			topic = soundTopic
+		if shape.Valid {
+			topic = healthyTopic
 		}
 		at := o.began + int64(10*o.batches)
 		o.batches++
@@ -108,7 +108,7 @@ func (o *oddTopics) check() {
 					switch {
 					case b.asSent:
 						sent, is = sent[endOfEpoch:], is[endOfEpoch:]
-					case topic == soundTopic:
+					case topic == healthyTopic:
 						sent, is = sent[endOfHeader:], is[endOfHeader:] // the leader corrects the header
 					default:
 						sent, is = nil, nil // the leader may correct the offsets of the records as well
@@ -128,10 +128,10 @@ func (o *oddTopics) check() {
 // header is wrong.
 func (o *oddTopics) checkTimes() {
 	o.c.t.Helper()
-	for part, batches := range o.taken[soundTopic] {
+	for part, batches := range o.taken[healthyTopic] {
 		for _, b := range batches {
-			o.c.lookup(soundTopic, int32(part), b.at, b.offset)
-			o.c.lookup(soundTopic, int32(part), b.at+1, b.offset+1)
+			o.c.lookup(healthyTopic, int32(part), b.at, b.offset)
+			o.c.lookup(healthyTopic, int32(part), b.at+1, b.offset+1)
 		}
 	}
 	// Some of the other batches are unreadable. The server must not treat them as damage, or refuse

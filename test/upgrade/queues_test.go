@@ -34,29 +34,29 @@ func jobValue(part int32, offset int64) string {
 	return fmt.Sprintf("job %d of partition %d", offset, part)
 }
 
-func lettersTopic(group string) string { return "dlq." + group }
+func deadLetterTopic(group string) string { return "dlq." + group }
 
 func (c *cluster) createQueues() {
 	c.t.Helper()
 	c.create(jobsTopic, jobsPartitions)
 	for _, group := range queues {
-		c.create(lettersTopic(group), 1, "errors.deadletterqueue.group.enable=true")
+		c.create(deadLetterTopic(group), 1, "errors.deadletterqueue.group.enable=true")
 		c.chronik("", "config", "alter", "group:"+group, "--set", "share.auto.offset.reset=earliest",
 			"--set", "share.redelivery.delay.ms=300", "--set", "share.delivery.count.limit=10",
 			"--set", "errors.deadletterqueue.copy.record.enable=true")
-		c.directLetters(group)
+		c.setDeadLetterTopic(group)
 	}
 }
 
-func (c *cluster) directLetters(group string) {
+func (c *cluster) setDeadLetterTopic(group string) {
 	c.t.Helper()
-	c.chronik("", "config", "alter", "group:"+group, "--set", "errors.deadletterqueue.topic.name="+lettersTopic(group))
+	c.chronik("", "config", "alter", "group:"+group, "--set", "errors.deadletterqueue.topic.name="+deadLetterTopic(group))
 }
 
 // workQueues adds the jobs of a step, and has a worker of each group answer them.
 func (c *cluster) workQueues(step int) {
 	c.t.Helper()
-	c.directLetters(alteredQueue)
+	c.setDeadLetterTopic(alteredQueue)
 	c.write(jobsTopic, jobsPartitions, firstJob(step), firstJob(step+1), jobValue)
 	for _, group := range queues {
 		c.work(group, step)
@@ -151,9 +151,9 @@ func (c *cluster) checkQueues(step int) {
 	}
 	for _, group := range queues {
 		c.eventually(fmt.Sprintf("%s: %s is as step %d has left it", c.versions(), group, step), func(ctx context.Context) error {
-			letters, err := c.letters(ctx, group)
-			if err == nil && !maps.Equal(letters, rejected) {
-				err = fmt.Errorf("the dead letters are %q, want %q", sorted(letters), sorted(rejected))
+			deadLetters, err := c.deadLetters(ctx, group)
+			if err == nil && !maps.Equal(deadLetters, rejected) {
+				err = fmt.Errorf("the dead letters are %q, want %q", sorted(deadLetters), sorted(rejected))
 			}
 			return errors.Join(err, c.oneJobIsLeft(ctx, group, step))
 		})
@@ -161,12 +161,12 @@ func (c *cluster) checkQueues(step int) {
 }
 
 // deadLetters returns the values of a group's dead letters.
-func (c *cluster) letters(ctx context.Context, group string) (map[string]bool, error) {
-	starts, ends, err := c.offsets(ctx, lettersTopic(group))
+func (c *cluster) deadLetters(ctx context.Context, group string) (map[string]bool, error) {
+	starts, ends, err := c.offsets(ctx, deadLetterTopic(group))
 	if err != nil {
 		return nil, err
 	}
-	got, err := c.read(lettersTopic(group), starts, ends)
+	got, err := c.read(deadLetterTopic(group), starts, ends)
 	if err != nil {
 		return nil, err
 	}

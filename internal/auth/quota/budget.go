@@ -107,7 +107,7 @@ func (b *Budgets) get(now time.Time, k Kind, l Limit) *budget {
 	key := keyOf(k, l.Of)
 	x := b.by[key]
 	if x == nil {
-		b.makeRoom(now)
+		b.evictIdle(now)
 		x = &budget{rate: l.Rate, tokens: window * l.Rate, at: now}
 		b.by[key] = x
 		return x
@@ -128,7 +128,7 @@ func (b *Budgets) get(now time.Time, k Kind, l Limit) *budget {
 }
 
 // evictIdle removes the budgets of idle clients whenever the number of budgets has doubled.
-func (b *Budgets) makeRoom(now time.Time) {
+func (b *Budgets) evictIdle(now time.Time) {
 	if b.by == nil {
 		b.by, b.sweep = map[budgetKey]*budget{}, minSweep
 	}

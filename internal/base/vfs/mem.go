@@ -164,7 +164,7 @@ func (m *Mem) Remove(name string) error {
 	return pathErr("remove", name, err)
 }
 
-func (m *Mem) removeAt(at place) error {
+func (m *Mem) removeAt(at resolvedPath) error {
 	op := &nameOp{}
 	switch {
 	case at.ino == nil:
@@ -200,11 +200,11 @@ func (m *Mem) RemoveAll(name string) error {
 	return pathErr("unlinkat", name, err)
 }
 
-func (m *Mem) removeTree(at place) error {
+func (m *Mem) removeTree(at resolvedPath) error {
 	if at.ino.isDir() {
 		via := append(slices.Clone(at.via), at.ino)
 		for _, name := range slices.Sorted(maps.Keys(at.ino.cur)) {
-			if err := m.removeTree(place{via: via, name: name, ino: at.ino.cur[name]}); err != nil {
+			if err := m.removeTree(resolvedPath{via: via, name: name, ino: at.ino.cur[name]}); err != nil {
 				return err
 			}
 		}

@@ -51,7 +51,7 @@ type fileData struct {
 	pages            int64 // allocated
 	// tainted says that bytes have changed without being written. A machine notices that once it reads
 	// them from its disk, so that from then on nothing of the file counts as cached.
-	spoiled bool
+	tainted bool
 	sent    []sent // parts that the kernel may still be sending; a power cut ends that
 }
 
@@ -218,7 +218,7 @@ func (d *fileData) truncate(size int64) (freed int64) {
 		d.size = size // a hole, which reads as zeros and takes no space
 		return 0
 	}
-	d.spoiled = true
+	d.tainted = true
 	if from := int(size % pageSize); from != 0 {
 		n := size / pageSize
 		if p := d.page(n, false); p != nil && p.cur != nil {
@@ -354,7 +354,7 @@ func (d *fileData) dropCache() {
 				n := ci*chunkPages + int64(i)
 				p.cur, p.owned = mix(p.cur, clipPage(d.onDisk(n, p), d.size-n*pageSize), p.lost), false
 				p.lost = 0
-				d.spoiled = true
+				d.tainted = true
 			}
 		}
 	}
@@ -362,7 +362,7 @@ func (d *fileData) dropCache() {
 
 // flip inverts one bit, on the disk and for readers.
 func (d *fileData) flip(off int64, bit uint) {
-	d.spoiled = true
+	d.tainted = true
 	p := d.page(off/pageSize, true)
 	flipped := func(pg *page) *page {
 		c := pg.clone()

@@ -255,7 +255,7 @@ func TestCachesMayBeDroppedAfterZerosWereLost(t *testing.T) {
 	d.page(0, true).lost = allSectors
 	d.markUnsettled(0)
 	d.sync()
-	if d.dropCache(); !d.spoiled {
+	if d.dropCache(); !d.tainted {
 		t.Error("the sync has forgotten the lost sectors")
 	}
 }

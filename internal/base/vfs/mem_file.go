@@ -110,7 +110,7 @@ func (f *memFile) writeAll(bufs [][]byte, off int64, fault error) (int, error) {
 	total := 0
 	for _, b := range bufs {
 		b = b[:min(len(b), limit-total)]
-		if len(f.ino.data.sent) > 0 && f.ino.data.spoils(b, off+int64(total), f.m.time()) {
+		if len(f.ino.data.sent) > 0 && f.ino.data.overwritesSent(b, off+int64(total), f.m.time()) {
 			f.m.stats.SentSpoiled++
 		}
 		n := f.ino.data.write(b, off+int64(total), f.m.rng, f.m.takePage)
@@ -203,7 +203,7 @@ func (f *memFile) StartWriteback(off, n int64) error {
 func (f *memFile) resident(off, n int64) bool {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
-	return !f.dead() && !f.ino.data.spoiled && off+n <= f.ino.data.size
+	return !f.dead() && !f.ino.data.tainted && off+n <= f.ino.data.size
 }
 
 // cached implements Cached, whose caller is about to send the bytes.
@@ -261,7 +261,7 @@ func (d *fileData) sending(off int64, now time.Time) bool {
 }
 
 // overwritesSent says whether a write of b at off changes bytes that a slow client has yet to get.
-func (d *fileData) spoils(b []byte, off int64, now time.Time) bool {
+func (d *fileData) overwritesSent(b []byte, off int64, now time.Time) bool {
 	return slices.ContainsFunc(d.sent, func(s sent) bool {
 		from, to := max(s.off, off), min(s.end, off+int64(len(b)))
 		if from >= to || now.Sub(s.at) > kernelKeeps {

@@ -198,29 +198,29 @@ func (m *Mem) commitDir(dir *inode) {
 
 // resolvedPath is the result of following a path: the directories in it, the last name, and the
 // file or directory with that name, nil if there is none. The root has neither parent nor name.
-type place struct {
+type resolvedPath struct {
 	via  []*inode // root first, parent last
 	name string
 	ino  *inode
 }
 
-func (p place) parent() *inode { return p.via[len(p.via)-1] }
+func (p resolvedPath) parent() *inode { return p.via[len(p.via)-1] }
 
 // walk follows a path. All names but the last one must be existing directories.
-func (m *Mem) walk(path string) (place, error) {
+func (m *Mem) walk(path string) (resolvedPath, error) {
 	if path == "" {
-		return place{}, syscall.ENOENT
+		return resolvedPath{}, syscall.ENOENT
 	}
-	at := place{ino: m.root}
+	at := resolvedPath{ino: m.root}
 	for name := range strings.SplitSeq(strings.Trim(cleanPath(path), "/"), "/") {
 		if name == "" {
 			break
 		}
 		if at.ino == nil {
-			return place{}, syscall.ENOENT
+			return resolvedPath{}, syscall.ENOENT
 		}
 		if !at.ino.isDir() {
-			return place{}, syscall.ENOTDIR
+			return resolvedPath{}, syscall.ENOTDIR
 		}
 		at.via, at.name, at.ino = append(at.via, at.ino), name, at.ino.cur[name]
 	}

@@ -57,7 +57,7 @@ func (s *Shrinker) Remove(name string) bool {
 		return false
 	}
 	info, err := s.fs.Stat(name)
-	if err != nil || !worthShrinking(info.Size, s.bytes.Load()) || s.crowded() {
+	if err != nil || !worthShrinking(info.Size, s.bytes.Load()) || s.lowOnSpace() {
 		return false
 	}
 	opened, err := s.fs.OpenReadWrite(name)
@@ -82,7 +82,7 @@ func worthShrinking(size, waiting int64) bool {
 
 // lowOnSpace says whether the disk is more than three quarters full, so that space matters more
 // than pauses do.
-func (s *Shrinker) crowded() bool {
+func (s *Shrinker) lowOnSpace() bool {
 	free, _ := s.fs.FreeSpace(s.dir) // It is 0 if it is unknown.
 	total, err := s.fs.TotalSpace(s.dir)
 	return err != nil || free < total/4
@@ -117,7 +117,7 @@ func (s *Shrinker) free(ctx context.Context, f nameless) {
 		return
 	}
 	step := shrinkStep()
-	for size := (f.size - 1) / step * step; size >= 0 && ctx.Err() == nil && !s.crowded(); size -= step {
+	for size := (f.size - 1) / step * step; size >= 0 && ctx.Err() == nil && !s.lowOnSpace(); size -= step {
 		began := time.Now()
 		if f.Truncate(size) != nil {
 			return

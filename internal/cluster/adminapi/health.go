@@ -9,8 +9,8 @@ const (
 
 // Health is one node's assessment of the nodes in its cluster.
 type Health struct {
-	Node int32      `json:"node"` // the responding node
-	Sick []Sickness `json:"sick,omitempty"`
+	Node     int32         `json:"node"` // the responding node
+	Degraded []Degradation `json:"sick,omitempty"`
 	// UnknownRacks are some of the racks that leader.racks or its default name, and no node has.
 	UnknownRacks []string `json:"unknown_racks,omitempty"`
 	// Clocks has the responding node and the peers that it reaches.
@@ -31,7 +31,7 @@ type Clock struct {
 }
 
 // Degradation says why a node is degraded. Such a node leads only the partitions that no other node can.
-type Sickness struct {
+type Degradation struct {
 	Node int32 `json:"node"`
 	// Cause is processor, disk, network or link. Readers show others as they are.
 	Cause string `json:"cause"`

@@ -70,5 +70,5 @@ const (
 	AbandonTag uint32 = 0x63_6878
 
 	// DeadLetterTag has a DeadLetterQuery in DescribeCluster, and a DeadLetterStatus in the response.
-	LettersTag uint32 = 0x63_687a
+	DeadLetterTag uint32 = 0x63_687a
 )

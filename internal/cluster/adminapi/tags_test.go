@@ -13,7 +13,7 @@ var pinned = map[uint32]byte{
 	AllPartitionsTag: 'a', BucketTag: 'b', UndecidedTag: 'c', DamagedTag: 'd', SchemaFloorTag: 'f', HealthTag: 'h',
 	JobsTag: 'j', LinksTag: 'k', ListenerGapsTag: 'l',
 	SuperOnlyTag: 'p', QueueLimitTag: 'q', TroublesTag: 't', UncleanTag: 'u', ClaimsTag: 'w', AbandonTag: 'x',
-	LettersTag: 'z', PasswordTag: 'v',
+	DeadLetterTag: 'z', PasswordTag: 'v',
 
 	// These are no admin protocol, but their numbers are taken.
 	0x63_6872: 'r', // a topic's id in a request that a node forwards

@@ -20,8 +20,8 @@ const (
 	Fenced    Cause = "fenced"    // the replica can't be trusted
 	Refilled  Cause = "refilled"  // it has started empty, in place of a lost one
 
-	NeedsAllVotes Cause = "caching"    // after a crash with write.caching, an election needs every replica's vote
-	Recovering    Cause = "recovering" // the leader of the metadata says what a recovery waits for
-	Regrowing     Cause = "regrowing"  // after a recovery, the partition has yet to get its replicas back
-	LettersWait   Cause = "letters"    // a share group lacks a usable dead-letter topic, or the permission to write to it
+	NeedsAllVotes      Cause = "caching"    // after a crash with write.caching, an election needs every replica's vote
+	Recovering         Cause = "recovering" // the leader of the metadata says what a recovery waits for
+	Regrowing          Cause = "regrowing"  // after a recovery, the partition has yet to get its replicas back
+	DeadLettersBlocked Cause = "letters"    // a share group lacks a usable dead-letter topic, or the permission to write to it
 )

@@ -49,8 +49,8 @@ type Balancer struct {
 	// LeaderRacks returns the racks in which a topic's leaders should be, the best first.
 	LeaderRacks func(*metadata.Image, *metadata.Topic) []string
 
-	unfit reasons
-	racks racksByTopic // only PreferLeaders uses it
+	ineligible reasons
+	racks      racksByTopic // only PreferLeaders uses it
 }
 
 const (
@@ -65,8 +65,8 @@ const (
 // Run has the cluster make use of nodes that join it, and keeps the load of the nodes even.
 func (b *Balancer) Run(ctx context.Context) {
 	var use controller.Usage
-	growing, moving := troubled{ctx, b.Logger, "could not update the metadata voters or add replicas; will retry"},
-		troubled{ctx, b.Logger, "could not rebalance partitions; will retry"}
+	growing, moving := failureLog{ctx, b.Logger, "could not update the metadata voters or add replicas; will retry"},
+		failureLog{ctx, b.Logger, "could not rebalance partitions; will retry"}
 	var grown, moved string
 	for interval := balanceInterval; clock.Sleep(ctx, b.Clock, interval) == nil; {
 		if !b.Controller.Leads() {
@@ -85,13 +85,13 @@ func (b *Balancer) Run(ctx context.Context) {
 }
 
 // failureLog logs why a task fails, and suppresses repeats of the same error.
-type troubled struct {
+type failureLog struct {
 	ctx  context.Context
 	log  *slog.Logger
 	what string
 }
 
-func (t troubled) by(err error, told string) string {
+func (t failureLog) by(err error, told string) string {
 	if err == nil || t.ctx.Err() != nil || errors.Is(err, multiraft.ErrNotLeader) { // the next leader goes on
 		return ""
 	}

@@ -14,7 +14,7 @@ import (
 //
 // Leaderships that this node gets meanwhile do not count. Otherwise several nodes that stop together would pass
 // leaderships to each other until ctx ends. If no peer can be reached, TransferLeaderships returns at once.
-func (b *Balancer) HandOver(ctx context.Context, electionTimeout time.Duration) (left int) {
+func (b *Balancer) TransferLeaderships(ctx context.Context, electionTimeout time.Duration) (left int) {
 	type leadership struct {
 		replica *multiraft.Replica
 		term    uint64

@@ -13,8 +13,8 @@ import (
 const (
 	// transferPause is the pause between batches of transfers to preferred leaders, which keeps them from
 	// disturbing producers.
-	handOverPause = 100 * time.Millisecond
-	handOverGroup = 20
+	transferPause = 100 * time.Millisecond
+	transferBatch = 20
 	// promptInterval is how often a node looks for leaderships that should not wait for the next
 	// rebalance.
 	promptInterval = 3 * time.Second
@@ -92,7 +92,7 @@ func (b *Balancer) prefer(ctx context.Context, r round) {
 			continue
 		}
 		replica.TransferLeadership(to)
-		if n++; n%handOverGroup == 0 && clock.Sleep(ctx, b.Clock, handOverPause) != nil {
+		if n++; n%transferBatch == 0 && clock.Sleep(ctx, b.Clock, transferPause) != nil {
 			return
 		}
 	}

@@ -28,7 +28,7 @@ type balancing struct {
 	stuck   string                 // as logged last
 	moved   map[placement.Goal]int // partitions since toldAt, when that was logged last
 	toldAt  time.Time
-	still   standstill
+	stalls  stallDetector
 }
 
 // restInterval is the time between two plans while there is nothing to do. A plan looks at every
@@ -68,7 +68,7 @@ func (c *Controller) Balance(ctx context.Context, use Usage) (more bool, err err
 	if onlyEmpty && len(leaving) == 0 || now.Sub(b.rested) < restInterval {
 		return false, nil
 	}
-	use.standing = b.still.observe(img, &use, now)
+	use.stalled = b.stalls.observe(img, &use, now)
 	state := BalanceState(img, live, use)
 	c.pins.mark(img, state.Partitions)
 	for i := range state.Nodes {
@@ -217,7 +217,7 @@ func BalanceState(img *metadata.Image, live []int32, use Usage) placement.State 
 				}
 			}
 			if part.Changing {
-				part.Unsound, part.Stands = use.unsoundNodes(p), use.standing[p.Group]
+				part.Unhealthy, part.Stalled = use.unhealthyNodes(p), use.stalled[p.Group]
 				part.Abandoned = abandonedNodes(p)
 			}
 			if part.Changing && s.Waits(&part) {

@@ -122,7 +122,7 @@ func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Chang
 		free = max(free, freeBrokerConfigBytes)
 	}
 	if configBytes(want) > free {
-		if err := r.noRoom(); err != nil {
+		if err := r.checkImageSize(); err != nil {
 			return nil, err
 		}
 	}

@@ -88,7 +88,7 @@ type Config struct {
 	// first, and preferred leaders to them only. Nil assumes that all nodes can be reached.
 	Live func() []int32
 	// Degraded reports whether a node should get new replicas only as a last resort. It may be nil.
-	Sick func(node int32) bool
+	Degraded func(node int32) bool
 	// Current returns which of these nodes are not known to run this release or a later one.
 	// Commands that the release before can't read wait until there are none. Nil means that all do.
 	Current func(nodes []int32) (others []int32)
@@ -112,7 +112,7 @@ type Config struct {
 	ConfirmWithout func(ctx context.Context, n *metadata.Node, replicas map[uint64]uint64) (needed []uint64, err error)
 	// ReplicaCapacity returns how many replicas of partitions a node has memory for. All nodes are assumed to be
 	// like this one. Nil sets no bound.
-	Room func() int
+	ReplicaCapacity func() int
 	// MostReplicas is how many partition replicas a node can open. Requests that would move more
 	// replicas to a node are refused. 0 sets no bound.
 	MostReplicas int

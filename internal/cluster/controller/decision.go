@@ -168,7 +168,7 @@ func (r *round) full() bool { return r.bytes >= r.c.cfg.Limits.CommandBytes }
 // checkImageSize refuses an addition to an image that has reached Limits.ImageBytes. A larger image could not
 // be sent, so no node could join or catch up. The batch counts as if it only added, because the rest of a
 // message is needed for partitions: they are larger in the image than in their commands.
-func (r *round) noRoom() *Error {
+func (r *round) checkImageSize() *Error {
 	most := r.c.cfg.Limits.ImageBytes
 	if !r.c.machine.exceeds(most - r.bytes) {
 		return nil

@@ -112,7 +112,7 @@ func (m *drainModel) stepGroup(p *metadata.Partition) {
 
 // stepController lets time pass, collects the nodes' reports, and has the next moves planned.
 func (m *drainModel) stepController() {
-	m.clk.ahead.Add(int64(standstillLimit))
+	m.clk.ahead.Add(int64(stallLimit))
 	reports := map[int32]*gossip.Report{}
 	for _, id := range m.live {
 		reports[id] = &gossip.Report{DiskSize: 100, DiskFree: 90}
@@ -123,7 +123,7 @@ func (m *drainModel) stepController() {
 	m.each(func(_ string, p *metadata.Partition) {
 		for _, r := range p.All() {
 			if report := reports[r.Node]; report != nil && m.damaged[r.ID] && !p.Lost(r.ID) {
-				report.Unsound = append(report.Unsound, r.ID)
+				report.Unhealthy = append(report.Unhealthy, r.ID)
 			}
 		}
 	})

@@ -101,7 +101,7 @@ func TestMovesWithASoundMajorityCountForTheLimit(t *testing.T) {
 		reports := map[int32]*gossip.Report{1: {}, 2: {}}
 		for _, p := range b.c.machine.Image().Topics.At("t").Partitions {
 			for _, r := range p.Replicas[:damaged] {
-				reports[r.Node].Unsound = append(reports[r.Node].Unsound, r.ID)
+				reports[r.Node].Unhealthy = append(reports[r.Node].Unhealthy, r.ID)
 			}
 		}
 		var use Usage
@@ -200,7 +200,7 @@ func TestMovesKeepTheirPlacesWhileOneAdvances(t *testing.T) {
 				reports[2].Replicas = append(reports[2].Replicas, replica)
 			}
 		}
-		b.clk.ahead.Add(int64(standstillLimit / 2))
+		b.clk.ahead.Add(int64(stallLimit / 2))
 		use.Add(b.clk.Now(), reports)
 		b.step(use)
 	}
@@ -249,7 +249,7 @@ func TestNewReplicasThatFollowTheWritesDoNotAdvance(t *testing.T) {
 					reports[2].Replicas = append(reports[2].Replicas, fresh)
 				}
 			}
-			b.clk.ahead.Add(int64(standstillLimit / 2))
+			b.clk.ahead.Add(int64(stallLimit / 2))
 			use.Add(b.clk.Now(), reports)
 			b.step(use)
 		}
@@ -287,7 +287,7 @@ func drainBesideAChange(t *testing.T, begin func(*balanced)) {
 			t.Errorf("%s: a change that may still end was given up", name)
 		}
 		if name == "standstill" {
-			use.At = b.clk.Now().Add(standstillLimit)
+			use.At = b.clk.Now().Add(stallLimit)
 		}
 		if b.step(use); b.held()[4] != 1 {
 			t.Errorf("%s: replicas by node: %v", name, b.held())
@@ -355,7 +355,7 @@ func TestADrainAvoidsADiskThatFillsUp(t *testing.T) {
 		if b.step(use); b.held()[4] != 1 {
 			t.Errorf("%s: a move that may still end was given up: %v", name, b.held())
 		}
-		b.clk.ahead.Add(int64(standstillLimit))
+		b.clk.ahead.Add(int64(stallLimit))
 		use.At = b.clk.Now()
 		if b.step(use); b.held()[4] != 0 || b.held()[5] != 1 {
 			t.Errorf("%s: replicas by node: %v", name, b.held())
@@ -375,7 +375,7 @@ func TestAMoveThatWaitsForANodeKeepsItsOtherReplicas(t *testing.T) {
 	use := Usage{Disks: map[int32]Disk{1: {Size: 100, Free: 9}, 2: {Size: 100, Free: 9}}}
 	for range 4 {
 		b.step(use)
-		b.clk.ahead.Add(int64(standstillLimit))
+		b.clk.ahead.Add(int64(stallLimit))
 		use.At = b.clk.Now()
 	}
 	if held := b.held(); held[5]+held[6] != 0 {
@@ -397,7 +397,7 @@ func TestADrainAvoidsADiskThatIsTooSmallForTheCopy(t *testing.T) {
 		for range 6 {
 			use.Add(b.clk.Now(), reports)
 			b.step(use)
-			b.clk.ahead.Add(int64(standstillLimit))
+			b.clk.ahead.Add(int64(stallLimit))
 		}
 		if held := b.held(); held[5] != want || held[4] != 1-want {
 			t.Errorf("%d bytes are free for 30: replicas by node: %v", free, held)

@@ -60,7 +60,7 @@ func (c *LinkChange) fits(r *round) *Error {
 		return refuse(ErrPolicy, "a cluster takes at most %d ACLs", most)
 	}
 	if len(add) > 0 || r.b.Link(c.Name) == nil {
-		return r.noRoom()
+		return r.checkImageSize()
 	}
 	return nil
 }

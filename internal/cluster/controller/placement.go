@@ -59,7 +59,7 @@ func (r *round) placer() *placer {
 		}
 	}
 	for _, s := range p.nodes {
-		s.avoided = s.avoided || r.c.cfg.Sick != nil && r.c.cfg.Sick(s.id)
+		s.avoided = s.avoided || r.c.cfg.Degraded != nil && r.c.cfg.Degraded(s.id)
 		if s.live {
 			p.live++
 		}
@@ -101,11 +101,11 @@ const nearlyFull = 80
 
 // checkCapacity refuses new partitions of a topic, which the placer has counted already, if a node lacks the
 // memory for their replicas. The topics that consumer groups and transactions need are always created.
-func (r *round) checkRoom(topic string, ps []*controllerpb.Placement) *Error {
-	if r.c.cfg.Room == nil || metadata.IsInternal(topic) {
+func (r *round) checkCapacity(topic string, ps []*controllerpb.Placement) *Error {
+	if r.c.cfg.ReplicaCapacity == nil || metadata.IsInternal(topic) {
 		return nil
 	}
-	added, most := map[int32]int{}, r.c.cfg.Room()
+	added, most := map[int32]int{}, r.c.cfg.ReplicaCapacity()
 	for _, part := range ps {
 		for _, node := range part.Nodes {
 			added[node]++

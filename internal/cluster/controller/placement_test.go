@@ -181,7 +181,7 @@ func TestPlacementIsDeterministic(t *testing.T) {
 // the same.
 func TestTopicsThatDoNotFitAreRefused(t *testing.T) {
 	room := 10
-	fc := newFakeCluster(t, testImage(3), 3, func(c *Config) { c.Room = func() int { return room } })
+	fc := newFakeCluster(t, testImage(3), 3, func(c *Config) { c.ReplicaCapacity = func() int { return room } })
 	c := fc.ctl(1)
 	mustCreate(t, c, NewTopic{Name: "a", Partitions: 10, ReplicationFactor: 3})
 	full := func(err error) {
@@ -206,7 +206,7 @@ func TestNearlyFullNodesAreLogged(t *testing.T) {
 	for _, c := range []struct{ room, warnings int }{{math.MaxInt, 0}, {10, 1}, {1000, 0}} {
 		var log bytes.Buffer // the controller writes to it while it creates a topic only
 		fc := newFakeCluster(t, testImage(1), 1, func(cfg *Config) {
-			cfg.Room, cfg.Logger = func() int { return c.room }, slog.New(slog.NewTextHandler(&log, nil))
+			cfg.ReplicaCapacity, cfg.Logger = func() int { return c.room }, slog.New(slog.NewTextHandler(&log, nil))
 		})
 		for i := range 10 {
 			mustCreate(t, fc.ctl(1), NewTopic{Name: fmt.Sprint("t", i), Partitions: 1, ReplicationFactor: 1})
@@ -220,7 +220,7 @@ func TestNearlyFullNodesAreLogged(t *testing.T) {
 // A request for more topics than fit gets as many as fit: a topic that is refused does not make
 // room for the next.
 func TestARequestForTooManyTopicsGetsThoseThatFit(t *testing.T) {
-	fc := newFakeCluster(t, testImage(2), 2, func(c *Config) { c.Room = func() int { return 10 } })
+	fc := newFakeCluster(t, testImage(2), 2, func(c *Config) { c.ReplicaCapacity = func() int { return 10 } })
 	var asked []NewTopic
 	for i := range 100 {
 		asked = append(asked, NewTopic{Name: fmt.Sprint("t", i), Partitions: 1 + int32(i%7), ReplicationFactor: 2})

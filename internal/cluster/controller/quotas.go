@@ -43,7 +43,7 @@ func (r *round) changeQuotas(d *decision, entities []*controllerpb.ChangeQuotas,
 		}
 		for _, ch := range changes {
 			if ch.Value != 0 && have.Of(ch.Entity)[ch.Kind] == 0 {
-				if err := r.noRoom(); err != nil {
+				if err := r.checkImageSize(); err != nil {
 					return nil, 0, err
 				}
 			}

@@ -150,7 +150,7 @@ const producerGap = 1 << 40
 // Rebootstrap returns the first image of a cluster's new incarnation, with an index. Its nodes are the
 // survivors, which old must have, and the first of them is the only voter. The recovery of each partition
 // begins, unless it has a majority among them.
-func Refound(old *metadata.Image, incarnation, index uint64, survivors []int32) *metadata.Image {
+func Rebootstrap(old *metadata.Image, incarnation, index uint64, survivors []int32) *metadata.Image {
 	img := *old
 	img.Incarnation = incarnation
 	if old.Incarnation != 0 {

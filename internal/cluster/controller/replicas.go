@@ -251,10 +251,10 @@ func (r *round) mayBeNeeded(topic *metadata.Topic, p *metadata.Partition, gone m
 		sets = sets[:1]
 	}
 	for _, set := range sets {
-		if sound := r.sound(p, set, gone.ID); sound < len(set)/2+1 {
+		if healthy := r.countHealthy(p, set, gone.ID); healthy < len(set)/2+1 {
 			return refuse(ErrNoQuorum, "%s-%d: replica %d on node %d can't be replaced: only %d of %d replicas are "+
 				"healthy and reachable, and its records may be needed; bring the other replicas' nodes back first", topic.Name,
-				p.Index, gone.ID, gone.Node, sound, len(set))
+				p.Index, gone.ID, gone.Node, healthy, len(set))
 		}
 	}
 	if spare && slices.Contains(p.Target(), gone) {
@@ -293,7 +293,7 @@ func turnedBack(p *metadata.Partition) (out []metadata.Replica) {
 }
 
 // countHealthy returns how many replicas of set, other than one, are not lost and can be reached.
-func (r *round) sound(p *metadata.Partition, set []metadata.Replica, without uint64) (n int) {
+func (r *round) countHealthy(p *metadata.Partition, set []metadata.Replica, without uint64) (n int) {
 	places := r.placer()
 	for _, x := range set {
 		if s := places.spot(x.Node); x.ID != without && !p.Lost(x.ID) && s != nil && s.live {

@@ -160,8 +160,8 @@ func (r *round) changeUsers(d *decision, ask *controllerpb.AskChangeUsers, mark 
 			op.Remove = append(op.Remove, ch.Credential)
 			return nil, proto.Size(ch.Credential) + 4, nil
 		}
-		if needsRoom(r.b.Users(), c) {
-			if err := r.noRoom(); err != nil {
+		if growsImage(r.b.Users(), c) {
+			if err := r.checkImageSize(); err != nil {
 				return nil, 0, err
 			}
 		}
@@ -198,7 +198,7 @@ func (r *round) changeUsers(d *decision, ask *controllerpb.AskChangeUsers, mark 
 
 // growsImage reports whether a full image must refuse a credential. A password can still be changed, with a
 // salt of a usual length.
-func needsRoom(users *auth.Users, c auth.UserChange) bool {
+func growsImage(users *auth.Users, c auth.UserChange) bool {
 	const usualSalt = 40
 	old := users.Credential(c.User, c.Mechanism)
 	return old == nil || len(c.Credential.Salt) > max(len(old.Salt), usualSalt)
@@ -248,7 +248,7 @@ func (r *round) createACLs(d *decision, asked []*controllerpb.ACL, mark metadata
 		case r.b.ACLs().Len()+len(op.Add) >= r.c.cfg.Limits.ACLs:
 			return nil, 0, refuse(ErrPolicy, "the cluster has %d ACLs, which is the limit: use prefixes, or delete others first", r.c.cfg.Limits.ACLs)
 		}
-		if err := r.noRoom(); err != nil {
+		if err := r.checkImageSize(); err != nil {
 			return nil, 0, err
 		}
 		op.Add = append(op.Add, asked[i])

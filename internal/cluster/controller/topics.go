@@ -123,7 +123,7 @@ func (r *round) newTopic(d *decision, t *controllerpb.AskCreateTopics_Topic, id 
 	if err := checkGuard(r, configsFromProto(t.Configs)); err != nil {
 		return nil, err
 	}
-	if err := r.noRoom(); err != nil && !metadata.IsInternal(t.Name) {
+	if err := r.checkImageSize(); err != nil && !metadata.IsInternal(t.Name) {
 		return nil, err
 	}
 	made := &controllerpb.NewTopic{Name: t.Name, Id: id[:], Internal: metadata.IsInternal(t.Name), Configs: t.Configs, Origin: t.Origin, Mirror: t.Mirror}
@@ -147,7 +147,7 @@ func (r *round) newTopic(d *decision, t *controllerpb.AskCreateTopics_Topic, id 
 		if err := r.assigned(t.Name, t.Assignments, 0); err != nil {
 			return nil, err
 		}
-		return made, r.checkRoom(t.Name, made.Partitions)
+		return made, r.checkCapacity(t.Name, made.Partitions)
 	}
 	count, factor := t.Partitions, t.ReplicationFactor
 	defCount, defFactor := r.c.cfg.Defaults()
@@ -167,7 +167,7 @@ func (r *round) newTopic(d *decision, t *controllerpb.AskCreateTopics_Topic, id 
 	if made.Partitions, err = r.placer().spread(d.id, t.Name, 0, int(count), int(factor)); err != nil {
 		return nil, err
 	}
-	return made, r.checkRoom(t.Name, made.Partitions)
+	return made, r.checkCapacity(t.Name, made.Partitions)
 }
 
 // checkCount checks the limits on partitions for a topic that will have total partitions, of which
@@ -315,7 +315,7 @@ func (r *round) morePartitions(d *decision, t *controllerpb.AskCreatePartitions_
 	if err := r.checkCount(t.Name, int(t.Count), added); err != nil {
 		return nil, err
 	}
-	if err := r.noRoom(); err != nil {
+	if err := r.checkImageSize(); err != nil {
 		return nil, err
 	}
 	factor := len(have.Partitions[0].Target())
@@ -327,11 +327,11 @@ func (r *round) morePartitions(d *decision, t *controllerpb.AskCreatePartitions_
 		if err := r.assigned(t.Name, t.Assignments, factor); err != nil {
 			return nil, err
 		}
-		return more, r.checkRoom(t.Name, more.Partitions)
+		return more, r.checkCapacity(t.Name, more.Partitions)
 	}
 	var err *Error
 	if more.Partitions, err = r.placer().spread(d.id, t.Name, n, added, factor); err != nil {
 		return nil, err
 	}
-	return more, r.checkRoom(t.Name, more.Partitions)
+	return more, r.checkCapacity(t.Name, more.Partitions)
 }

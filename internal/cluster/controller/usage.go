@@ -17,16 +17,16 @@ type Usage struct {
 	// it, by Raft group.
 	Bytes, Rate map[uint64]int64
 
-	written map[uint64]uint64          // by Raft group, from the replica with the highest figure
-	held    map[int32]map[uint64]int64 // the bytes of each replica, by node and Raft group
-	unsound map[int32]map[uint64]bool  // by node and replica id (gossip.Report.Unhealthy)
-	hanging []int32                    // the nodes whose log hangs
+	written   map[uint64]uint64          // by Raft group, from the replica with the highest figure
+	held      map[int32]map[uint64]int64 // the bytes of each replica, by node and Raft group
+	unhealthy map[int32]map[uint64]bool  // by node and replica id (gossip.Report.Unhealthy)
+	hanging   []int32                    // the nodes whose log hangs
 
 	// heldBefore and bytesBefore are held and Bytes of the reports before.
 	heldBefore  map[int32]map[uint64]int64
 	bytesBefore map[uint64]int64
 
-	standing map[uint64]bool // the Raft groups whose reassignments are stalled; Balance sets it
+	stalled map[uint64]bool // the Raft groups whose reassignments are stalled; Balance sets it
 }
 
 // Disk is the disk of a node, in bytes.
@@ -37,19 +37,19 @@ type Disk struct{ Size, Free int64 }
 // would get any number of replicas.
 func (u *Usage) Add(now time.Time, reports map[int32]*gossip.Report) {
 	next := Usage{At: now, Disks: map[int32]Disk{}, Bytes: map[uint64]int64{}, Rate: map[uint64]int64{}, written: map[uint64]uint64{}}
-	next.held, next.unsound = map[int32]map[uint64]int64{}, map[int32]map[uint64]bool{}
+	next.held, next.unhealthy = map[int32]map[uint64]int64{}, map[int32]map[uint64]bool{}
 	next.heldBefore, next.bytesBefore = u.held, u.Bytes
 	for id, r := range reports {
 		if r == nil {
-			next.Disks[id], next.held[id], next.unsound[id] = u.Disks[id], u.held[id], u.unsound[id]
+			next.Disks[id], next.held[id], next.unhealthy[id] = u.Disks[id], u.held[id], u.unhealthy[id]
 			continue
 		}
 		if r.Hangs {
 			next.hanging = append(next.hanging, id)
 		}
-		next.unsound[id] = map[uint64]bool{}
-		for _, replica := range r.Unsound {
-			next.unsound[id][replica] = true
+		next.unhealthy[id] = map[uint64]bool{}
+		for _, replica := range r.Unhealthy {
+			next.unhealthy[id][replica] = true
 		}
 		next.held[id] = make(map[uint64]int64, len(r.Replicas))
 		next.Disks[id] = Disk{Size: int64(r.DiskSize), Free: int64(r.DiskFree)}
@@ -81,9 +81,9 @@ func (u *Usage) Add(now time.Time, reports map[int32]*gossip.Report) {
 }
 
 // unhealthyNodes returns the nodes that have reported their replica of a partition as unhealthy.
-func (u *Usage) unsoundNodes(p *metadata.Partition) (nodes []int32) {
+func (u *Usage) unhealthyNodes(p *metadata.Partition) (nodes []int32) {
 	for _, r := range p.All() {
-		if u.unsound[r.Node][r.ID] {
+		if u.unhealthy[r.Node][r.ID] {
 			nodes = append(nodes, r.Node)
 		}
 	}

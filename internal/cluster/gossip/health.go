@@ -72,7 +72,7 @@ func refills(p *metadata.Partition, node int32) bool {
 }
 
 // UnhealthyPartition is an offline or under-replicated partition.
-type Suffering struct {
+type UnhealthyPartition struct {
 	Topic     string
 	Partition int32
 	// Leader is -1 if the partition has none that clients can be sent to.
@@ -82,7 +82,7 @@ type Suffering struct {
 }
 
 // String describes a partition's missing leader or replicas in one line.
-func (s Suffering) String() string {
+func (s UnhealthyPartition) String() string {
 	text := fmt.Sprintf("%s-%d: no leader", s.Topic, s.Partition)
 	if s.Leader >= 0 {
 		text = fmt.Sprintf("%s-%d: led by node %d", s.Topic, s.Partition, s.Leader)
@@ -104,12 +104,12 @@ type Health struct {
 	// Leaderless and UnderReplicated count partitions. One may be both.
 	Leaderless, UnderReplicated int
 	// Unhealthy counts the partitions that are one or both.
-	Sufferers int
+	Unhealthy int
 	// UnderReplicatedHere counts the under-replicated partitions that this node leads. Its sum over
 	// all nodes is that of the cluster.
 	UnderReplicatedHere int
 	// Examples has some of these partitions, those without a leader first, then by topic and partition.
-	Suffering []Suffering
+	Examples []UnhealthyPartition
 }
 
 // Examine evaluates all partitions of an image. most limits how many unhealthy ones it lists.
@@ -134,7 +134,7 @@ func Examine(o Observer, self int32, img *metadata.Image, firstNew uint64, most 
 		if leader >= 0 && !lacks {
 			continue
 		}
-		h.Sufferers++
+		h.Unhealthy++
 		if leader < 0 {
 			h.Leaderless++
 		}
@@ -144,10 +144,10 @@ func Examine(o Observer, self int32, img *metadata.Image, firstNew uint64, most 
 				h.UnderReplicatedHere++
 			}
 		}
-		h.note(Suffering{Topic: ref.Topic.Name, Partition: p.Index, Leader: leader}, most)
+		h.note(UnhealthyPartition{Topic: ref.Topic.Name, Partition: p.Index, Leader: leader}, most)
 	}
-	for i := range h.Suffering {
-		s := &h.Suffering[i]
+	for i := range h.Examples {
+		s := &h.Examples[i]
 		s.Missing = ReplicasOf(seen, img, img.Topics.At(s.Topic).Partitions[s.Partition]).Missing()
 	}
 	return h
@@ -155,19 +155,19 @@ func Examine(o Observer, self int32, img *metadata.Image, firstNew uint64, most 
 
 // note keeps the first partitions in the order of compare, so that the list does not depend on map iteration
 // order.
-func (h *Health) note(s Suffering, most int) {
-	if n := len(h.Suffering); n == most && (n == 0 || s.compare(h.Suffering[n-1]) > 0) {
+func (h *Health) note(s UnhealthyPartition, most int) {
+	if n := len(h.Examples); n == most && (n == 0 || s.compare(h.Examples[n-1]) > 0) {
 		return
 	}
-	i, _ := slices.BinarySearchFunc(h.Suffering, s, Suffering.compare)
-	if len(h.Suffering) == most {
-		h.Suffering = slices.Delete(h.Suffering, most-1, most)
+	i, _ := slices.BinarySearchFunc(h.Examples, s, UnhealthyPartition.compare)
+	if len(h.Examples) == most {
+		h.Examples = slices.Delete(h.Examples, most-1, most)
 	}
-	h.Suffering = slices.Insert(h.Suffering, i, s)
+	h.Examples = slices.Insert(h.Examples, i, s)
 }
 
-func (s Suffering) compare(t Suffering) int {
-	leads := func(s Suffering) int {
+func (s UnhealthyPartition) compare(t UnhealthyPartition) int {
+	leads := func(s UnhealthyPartition) int {
 		if s.Leader < 0 {
 			return 0
 		}

@@ -53,10 +53,10 @@ func TestNewPartitionsAreHealthyWhileTheirNodesAreAlive(t *testing.T) {
 	img := imageOf(3, []int32{1, 2}, []int32{1, 2}, []int32{1, 2}, []int32{1, 3})
 	o := observed{leaders: map[uint64]int32{4: 1}, lagging: map[uint64]int32{4: 2}, live: []int32{1, 2}}
 	const want = "[t-0: no leader t-3: no leader, no replica in sync on node 3]"
-	if h := Examine(o, 1, img, 3, 10); fmt.Sprint(h.Suffering) != want || h.Leaderless != 2 || h.Partitions != 4 {
+	if h := Examine(o, 1, img, 3, 10); fmt.Sprint(h.Examples) != want || h.Leaderless != 2 || h.Partitions != 4 {
 		t.Errorf("all but t-0 are new: %+v", h)
 	}
-	if h := Examine(o, 1, img, noneNew, 10); h.Sufferers != 4 {
+	if h := Examine(o, 1, img, noneNew, 10); h.Unhealthy != 4 {
 		t.Errorf("none is new any more: %+v", h)
 	}
 }
@@ -65,7 +65,7 @@ func TestExamineFindsWhatSuffers(t *testing.T) {
 	img := imageOf(3, []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3}, []int32{1, 2}, []int32{3, 1, 2})
 	o := observed{leaders: map[uint64]int32{2: 1, 3: 2, 4: 3, 5: 1, 6: 9}, live: []int32{1, 2}}
 	h := Examine(o, 1, img, noneNew, 10)
-	if h.Partitions != 5 || h.Leaderless != 2 || h.UnderReplicated != 4 || h.UnderReplicatedHere != 1 || h.Sufferers != 4 {
+	if h.Partitions != 5 || h.Leaderless != 2 || h.UnderReplicated != 4 || h.UnderReplicatedHere != 1 || h.Unhealthy != 4 {
 		t.Errorf("node 3 is dead, and nobody knows node 9: %+v", h)
 	}
 	want := []string{
@@ -74,7 +74,7 @@ func TestExamineFindsWhatSuffers(t *testing.T) {
 	}
 	for most := range len(want) + 2 {
 		var got []string
-		for _, s := range Examine(o, 1, img, noneNew, most).Suffering {
+		for _, s := range Examine(o, 1, img, noneNew, most).Examples {
 			got = append(got, s.String())
 		}
 		if !slices.Equal(got, want[:min(most, len(want))]) {
@@ -83,11 +83,11 @@ func TestExamineFindsWhatSuffers(t *testing.T) {
 	}
 	o.live = []int32{1, 2, 3}
 	o.leaders[6] = 3
-	if h := Examine(o, 1, img, noneNew, 10); h.Sufferers != 0 || len(h.Suffering) != 0 {
+	if h := Examine(o, 1, img, noneNew, 10); h.Unhealthy != 0 || len(h.Examples) != 0 {
 		t.Errorf("all nodes live: %+v", h)
 	}
 	o.lagging = map[uint64]int32{3: 3} // it is back, and has not caught up
-	if h := Examine(o, 2, img, noneNew, 10); h.UnderReplicatedHere != 1 || fmt.Sprint(h.Suffering) != "[t-1: led by node 2, no replica in sync on node 3]" {
+	if h := Examine(o, 2, img, noneNew, 10); h.UnderReplicatedHere != 1 || fmt.Sprint(h.Examples) != "[t-1: led by node 2, no replica in sync on node 3]" {
 		t.Errorf("node 3 lags: %+v", h)
 	}
 }
@@ -105,7 +105,7 @@ func TestExamineDuringAMove(t *testing.T) {
 		{[]int32{1, 2, 4}, "[t-0: led by node 1, no replica in sync on node 3]"},
 	} {
 		o := observed{leaders: map[uint64]int32{2: 1}, live: c.live}
-		if got := fmt.Sprint(Examine(o, 1, img, noneNew, 10).Suffering); got != c.want {
+		if got := fmt.Sprint(Examine(o, 1, img, noneNew, 10).Examples); got != c.want {
 			t.Errorf("live %v: %s, want %s", c.live, got, c.want)
 		}
 		if r := ReplicasOf(o, img, p); slices.Contains(r.InSync, 4) || len(r.All) != 4 {

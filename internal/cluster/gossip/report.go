@@ -11,7 +11,7 @@ type Report struct {
 	DiskSize, DiskFree uint64
 	Replicas           []ReplicaReport
 	// Unhealthy has the ids of the node's replicas that are corrupt, fenced, or failed to open.
-	Unsound []uint64
+	Unhealthy []uint64
 	// Hangs says that the node's log has been stalled for long.
 	Hangs bool
 }
@@ -40,8 +40,8 @@ func (r *Report) Encode() []byte {
 		b = binary.AppendUvarint(b, x.Bytes)
 		b = binary.AppendUvarint(b, x.Written)
 	}
-	b = binary.AppendUvarint(b, uint64(len(r.Unsound)))
-	for _, id := range r.Unsound {
+	b = binary.AppendUvarint(b, uint64(len(r.Unhealthy)))
+	for _, id := range r.Unhealthy {
 		b = binary.AppendUvarint(b, id)
 	}
 	if r.Hangs {
@@ -79,7 +79,7 @@ func DecodeReport(b []byte) (*Report, error) {
 	}
 	if version >= 2 {
 		for left := next(); left > 0 && !bad; left-- {
-			r.Unsound = append(r.Unsound, next())
+			r.Unhealthy = append(r.Unhealthy, next())
 		}
 	}
 	if version >= 3 {

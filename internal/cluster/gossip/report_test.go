@@ -8,7 +8,7 @@ import (
 
 func TestReportDecodesOrIsRefused(t *testing.T) {
 	want := &Report{DiskSize: 1 << 40, DiskFree: 1 << 39, Replicas: []ReplicaReport{{3, 1 << 30, 5}, {1 << 50, 0, 1 << 60}},
-		Unsound: []uint64{7, 1 << 40}, Hangs: true}
+		Unhealthy: []uint64{7, 1 << 40}, Hangs: true}
 	b := want.Encode()
 	if got, err := DecodeReport(append(b, 1, 2, 3)); err != nil || !reflect.DeepEqual(got, want) {
 		t.Fatalf("%+v became %+v, %v", want, got, err)
@@ -32,7 +32,7 @@ func TestAReportOfTheFirstVersionDecodes(t *testing.T) {
 
 // Earlier releases accept any later version, and read as far as their own goes.
 func TestAReportBeginsAsThoseOfEarlierVersions(t *testing.T) {
-	r := &Report{DiskSize: 9, DiskFree: 8, Replicas: []ReplicaReport{{3, 4, 5}}, Unsound: []uint64{7}}
+	r := &Report{DiskSize: 9, DiskFree: 8, Replicas: []ReplicaReport{{3, 4, 5}}, Unhealthy: []uint64{7}}
 	second := []byte{2, 9, 8, 1, 3, 4, 5, 1, 7}
 	if got, err := DecodeReport(second); err != nil || !reflect.DeepEqual(got, r) {
 		t.Errorf("version 2 became %+v, %v", got, err)

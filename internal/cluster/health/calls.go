@@ -40,7 +40,7 @@ type request struct {
 	node    int32
 	sent    time.Time
 	abandon func()
-	place   *list.Element // nil once it has ended
+	element *list.Element // nil once it has ended
 }
 
 // Call implements Forwarder.
@@ -67,7 +67,7 @@ func (c *Calls) begin(node int32, abandon func()) *request {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	r := &request{node: node, sent: c.Clock.Now(), abandon: abandon}
-	r.place = c.pending.PushBack(r)
+	r.element = c.pending.PushBack(r)
 	return r
 }
 
@@ -75,11 +75,11 @@ func (c *Calls) begin(node int32, abandon func()) *request {
 func (c *Calls) end(r *request) (first bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if r.place == nil {
+	if r.element == nil {
 		return false
 	}
-	c.pending.Remove(r.place)
-	r.place = nil
+	c.pending.Remove(r.element)
+	r.element = nil
 	return true
 }
 

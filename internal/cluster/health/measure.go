@@ -17,8 +17,8 @@ const (
 	// The base RTT to a peer is the shortest round trip in the last one or two periods of baseRTTPeriod. Only the
 	// time beyond allowedRoundTrips base RTTs counts as latency, because a loaded stream needs several round
 	// trips.
-	distanceAge   = 5 * time.Minute
-	distanceTrips = 3
+	baseRTTPeriod     = 5 * time.Minute
+	allowedRoundTrips = 3
 )
 
 // Usage has the counters of a node's work since its start.
@@ -43,8 +43,8 @@ func (l *local) advance(now time.Time, u Usage) {
 
 func (l *local) report() *report {
 	return &report{
-		processor:   load{l.processor.figure(), l.processorWork.perSecond()},
-		disk:        load{l.disk.figure(), l.diskWork.perSecond()},
+		processor:   load{l.processor.latency(), l.processorWork.perSecond()},
+		disk:        load{l.disk.latency(), l.diskWork.perSecond()},
 		clientBytes: l.clientBytes.perSecond(),
 	}
 }
@@ -80,7 +80,7 @@ func (p *peer) advance(now time.Time) {
 	p.seconds++
 	p.trips.took.advance()
 	p.work.add(now, p.received)
-	if p.seconds%int(distanceAge/time.Second) == 0 {
+	if p.seconds%int(baseRTTPeriod/time.Second) == 0 {
 		p.trips.shortest = [2]time.Duration{0, p.trips.shortest[0]}
 	}
 }
@@ -134,9 +134,9 @@ func (t *trips) echoed(now time.Duration, echo []byte) {
 
 // delay returns the link's latency, less the allowance for its base RTT.
 func (t *trips) delay() time.Duration {
-	distance := min(t.shortest[0], t.shortest[1])
-	if distance == 0 {
-		distance = max(t.shortest[0], t.shortest[1])
+	baseRTT := min(t.shortest[0], t.shortest[1])
+	if baseRTT == 0 {
+		baseRTT = max(t.shortest[0], t.shortest[1])
 	}
-	return max(t.took.figure()-distanceTrips*distance, 0)
+	return max(t.took.latency()-allowedRoundTrips*baseRTT, 0)
 }

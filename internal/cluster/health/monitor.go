@@ -46,7 +46,7 @@ type Config struct {
 	Usage func() Usage
 	// OnChange is called when the degraded nodes or CutOff change. While any node is degraded, it is also called
 	// when the healthy nodes change.
-	OnVerdict func(*Status)
+	OnChange func(*Status)
 }
 
 // Monitor runs gray failure detection on one node. It is safe for concurrent use.
@@ -58,7 +58,7 @@ type Monitor struct {
 	// Only Run uses these.
 	local                  local
 	records                records
-	abilities              abilities
+	capacities             capacities
 	secondEnds, nextReport time.Time
 
 	mu    sync.Mutex
@@ -67,7 +67,7 @@ type Monitor struct {
 
 // New returns a Monitor. It reports no degraded nodes until Run is called.
 func New(cfg Config) *Monitor {
-	m := &Monitor{cfg: cfg, started: cfg.Clock.Now(), records: records{}, abilities: abilities{}, peers: map[int32]*peer{}}
+	m := &Monitor{cfg: cfg, started: cfg.Clock.Now(), records: records{}, capacities: capacities{}, peers: map[int32]*peer{}}
 	m.status.Store(&Status{})
 	return m
 }
@@ -90,15 +90,15 @@ func (m *Monitor) Run(ctx context.Context) {
 // step does what is due, and returns the time until the next step.
 func (m *Monitor) step() time.Duration {
 	now := m.cfg.Clock.Now()
-	s := &survey{nodes: m.cfg.Nodes(), threshold: m.cfg.Threshold(), abilities: m.abilities}
+	s := &survey{nodes: m.cfg.Nodes(), threshold: m.cfg.Threshold(), capacities: m.capacities}
 	if s.threshold <= 0 || len(s.nodes) < fewestNodes || !slices.Contains(s.nodes, m.cfg.Node) {
 		m.turnOff(now)
 		return time.Second
 	}
-	m.meet(now, s.nodes)
+	m.updatePeers(now, s.nodes)
 	if !now.Before(m.nextReport) {
 		m.nextReport = now.Add(reportInterval - probeInterval/2)
-		m.judge(now, s)
+		m.evaluate(now, s)
 	}
 	// A process pause of any length advances the window by only one second.
 	newSecond := !now.Before(m.secondEnds)
@@ -114,13 +114,13 @@ func (m *Monitor) step() time.Duration {
 	// Clients must leave a network-partitioned node as soon as possible, so this does not wait for the next
 	// evaluation.
 	if status := *m.Status(); status.CutOff != m.cutOff(s) {
-		m.publish(now, &Status{Sick: status.Sick, Sound: status.Sound, Delays: status.Delays, CutOff: !status.CutOff})
+		m.publish(now, &Status{Degraded: status.Degraded, Healthy: status.Healthy, Delays: status.Delays, CutOff: !status.CutOff})
 	}
 	return probeInterval
 }
 
 func (m *Monitor) turnOff(now time.Time) {
-	m.meet(now, nil)
+	m.updatePeers(now, nil)
 	m.local = local{}
 	clear(m.records)
 	m.publish(now, &Status{})
@@ -131,7 +131,7 @@ func (m *Monitor) takesPart(node int32) bool {
 }
 
 // updatePeers refreshes the peer list, and records which peers are up.
-func (m *Monitor) meet(now time.Time, nodes []int32) {
+func (m *Monitor) updatePeers(now time.Time, nodes []int32) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	maps.DeleteFunc(m.peers, func(id int32, _ *peer) bool { return !slices.Contains(nodes, id) })
@@ -165,26 +165,26 @@ func (m *Monitor) nextProbe(node int32, now time.Time, newSecond bool) []byte {
 }
 
 // evaluate compares the nodes, sends this node's report to its peers, and publishes the new Status.
-func (m *Monitor) judge(now time.Time, s *survey) {
+func (m *Monitor) evaluate(now time.Time, s *survey) {
 	processor, disk := m.cfg.Probe()
 	m.local.processor.add(processor)
 	m.local.disk.add(disk)
 	own := m.local.report()
 	m.collect(s, own)
-	m.abilities.observe(now, s)
+	m.capacities.observe(now, s)
 
 	// A removed node must not count toward the limit on suspects.
 	maps.DeleteFunc(m.records, func(id int32, _ *record) bool { return !slices.Contains(s.nodes, id) })
-	own.accused = m.records.update(now, s.judge(m.Status().IsSick), s.minority())
+	own.suspected = m.records.update(now, s.detect(m.Status().IsDegraded), s.minority())
 	status := &Status{CutOff: m.cutOff(s)}
-	own.sick, status.Sick = s.tally()
+	own.degraded, status.Degraded = s.tally()
 	for stage, l := range s.profileOf(m.cfg.Node) {
 		status.Delays[stage] = l.delay
 	}
 	body := own.encode()
 	for _, id := range s.nodes {
-		if !status.IsSick(id) && (s.runs(id) || m.cfg.Live(id)) {
-			status.Sound = append(status.Sound, id)
+		if !status.IsDegraded(id) && (s.runs(id) || m.cfg.Live(id)) {
+			status.Healthy = append(status.Healthy, id)
 		}
 		if m.takesPart(id) {
 			m.cfg.Peers.Send(id, transport.Envelope{Kind: transport.KindHealth, Body: body})
@@ -221,13 +221,13 @@ func (m *Monitor) publish(now time.Time, status *Status) {
 	before := m.Status()
 	status.follow(before, m.cfg.Node, now)
 	m.status.Store(status)
-	if status.sameVerdict(before) {
+	if status.equivalent(before) {
 		return
 	}
-	m.cfg.OnVerdict(status)
-	for _, f := range status.Sick {
+	m.cfg.OnChange(status)
+	for _, f := range status.Degraded {
 		switch {
-		case before.IsSick(f.Node):
+		case before.IsDegraded(f.Node):
 		case f.Cause == BrokenLink:
 			m.cfg.Logger.Warn("the link between two nodes is broken, so one of them is marked as degraded", "sick_node", f.Node, "peer", f.Peer)
 		default:
@@ -235,8 +235,8 @@ func (m *Monitor) publish(now time.Time, status *Status) {
 				"delay", f.Delay.Round(time.Millisecond), "others", f.Others.Round(time.Millisecond))
 		}
 	}
-	for _, f := range before.Sick {
-		if !status.IsSick(f.Node) {
+	for _, f := range before.Degraded {
+		if !status.IsDegraded(f.Node) {
 			m.cfg.Logger.Info("a node is no longer sick (degraded)", "sick_node", f.Node)
 		}
 	}

@@ -29,7 +29,7 @@ func TestProbationDoublesWithEachRelapse(t *testing.T) {
 func TestAnotherNodesRelapseEndsOnlyALongProbation(t *testing.T) {
 	began := time.Unix(0, 0)
 	for after, want := range map[time.Duration]int32{19 * time.Second: 1, 20 * time.Second: 2} {
-		rs := records{1: {finding: Finding{Node: 1}, faultAt: began, probation: longestProbation, accused: true},
+		rs := records{1: {finding: Finding{Node: 1}, faultAt: began, probation: longestProbation, suspected: true},
 			2: {faultAt: began, probation: firstProbation}}
 		if got := ids(rs.update(began.Add(after), []Finding{{Node: 2}}, 1)); !slices.Equal(got, []int32{want}) {
 			t.Errorf("after %v: nodes %v are accused, want %d", after, got, want)
@@ -39,7 +39,7 @@ func TestAnotherNodesRelapseEndsOnlyALongProbation(t *testing.T) {
 
 func TestLeadershipsReturnGradually(t *testing.T) {
 	began, s := time.Unix(0, 0), &Status{}
-	s.follow(&Status{Sick: []Finding{{Node: 1}}}, 2, began)
+	s.follow(&Status{Degraded: []Finding{{Node: 1}}}, 2, began)
 	for after, want := range map[time.Duration]int{0: 0, returnTime / 2: 50, 2 * returnTime: 100} {
 		if got, returning := s.Share(1, began.Add(after)); got != want || !returning {
 			t.Errorf("after %v: %d %%, %v", after, got, returning)

@@ -55,10 +55,10 @@ type report struct {
 	processor, disk load
 	clientBytes     uint64 // received from clients and sent to them, in a second
 	links           []link
-	accused         []Finding
+	suspected       []Finding
 	// degraded lists the nodes for which the sender has itself counted a majority of suspicions. A node at one end
 	// of a broken link misses reports, and relies on these lists instead.
-	sick []Finding
+	degraded []Finding
 }
 
 // link returns the view of a peer, which is neither up nor steady if there is none. r may be nil.
@@ -88,7 +88,7 @@ func (r *report) encode() []byte {
 	for _, l := range r.links {
 		put(uint64(l.peer), bit(l.up), bit(l.steady), micros(l.delay), l.work)
 	}
-	for _, list := range [][]Finding{r.accused, r.sick} {
+	for _, list := range [][]Finding{r.suspected, r.degraded} {
 		put(uint64(len(list)))
 		for _, f := range list {
 			put(uint64(f.Node), uint64(f.Cause), micros(f.Delay), micros(f.Others), uint64(f.Peer), micros(f.Probation))
@@ -114,8 +114,8 @@ func decodeReport(b []byte) (*report, error) {
 	for range d.length() {
 		r.links = append(r.links, link{peer: d.node(), up: d.next(1) == 1, steady: d.next(1) == 1, load: d.load()})
 	}
-	r.accused = d.findings()
-	r.sick = d.findings()
+	r.suspected = d.findings()
+	r.degraded = d.findings()
 	return r, d.err
 }
 

@@ -12,8 +12,8 @@ const returnTime = 30 * time.Second
 // Status is one node's assessment of cluster health. It is immutable once published.
 type Status struct {
 	// Degraded lists the degraded nodes, and Healthy the other live nodes. Both are sorted by id.
-	Sick  []Finding
-	Sound []int32
+	Degraded []Finding
+	Healthy  []int32
 	// Delays has this node's own latencies, by stage.
 	Delays [stages]time.Duration
 	// CutOff means that this node is network-partitioned: a majority is unreachable, and may elect leaders without
@@ -27,21 +27,21 @@ type Status struct {
 
 // Unhealthy reports whether clients should leave this node, because it is degraded or network-partitioned. It
 // then redirects them to other leaders at once instead of proxying their requests.
-func (s *Status) Shunned() bool { return !s.Since.IsZero() }
+func (s *Status) Unhealthy() bool { return !s.Since.IsZero() }
 
 // NetworkImpaired reports whether this node, self, is network-partitioned or has a degraded network. Requests
 // that it forwards may never arrive.
-func (s *Status) Stranded(self int32) bool {
-	i := indexOf(s.Sick, self)
-	return s.CutOff || i >= 0 && s.Sick[i].Cause == Network
+func (s *Status) NetworkImpaired(self int32) bool {
+	i := indexOf(s.Degraded, self)
+	return s.CutOff || i >= 0 && s.Degraded[i].Cause == Network
 }
 
 // IsDegraded reports whether a node is degraded.
-func (s *Status) IsSick(node int32) bool { return indexOf(s.Sick, node) >= 0 }
+func (s *Status) IsDegraded(node int32) bool { return indexOf(s.Degraded, node) >= 0 }
 
 // DegradedNodes returns the ids of the degraded nodes.
-func (s *Status) SickNodes() (ids []int32) {
-	for _, f := range s.Sick {
+func (s *Status) DegradedNodes() (ids []int32) {
+	for _, f := range s.Degraded {
 		ids = append(ids, f.Node)
 	}
 	return ids
@@ -52,7 +52,7 @@ func (s *Status) SickNodes() (ids []int32) {
 func (s *Status) Share(node int32, now time.Time) (percent int, returning bool) {
 	at, returning := s.recovered[node]
 	switch {
-	case s.IsSick(node):
+	case s.IsDegraded(node):
 		return 0, false
 	case returning:
 		return min(int(100*now.Sub(at)/returnTime), 100), true
@@ -67,13 +67,13 @@ func (s *Status) AnyReturning() bool { return len(s.recovered) > 0 }
 func (s *Status) follow(before *Status, self int32, now time.Time) {
 	s.recovered = map[int32]time.Time{}
 	maps.Copy(s.recovered, before.recovered)
-	for _, f := range before.Sick {
+	for _, f := range before.Degraded {
 		s.recovered[f.Node] = now
 	}
 	// A node stays listed for several ramp-up periods, because its replicas may have to catch up first.
-	maps.DeleteFunc(s.recovered, func(id int32, at time.Time) bool { return s.IsSick(id) || now.Sub(at) > 4*returnTime })
+	maps.DeleteFunc(s.recovered, func(id int32, at time.Time) bool { return s.IsDegraded(id) || now.Sub(at) > 4*returnTime })
 	switch {
-	case !s.CutOff && !s.IsSick(self):
+	case !s.CutOff && !s.IsDegraded(self):
 	case before.Since.IsZero():
 		s.Since = now
 	default:
@@ -82,7 +82,7 @@ func (s *Status) follow(before *Status, self int32, now time.Time) {
 }
 
 // equivalent reports whether two statuses have the same effect on leaderships and clients.
-func (s *Status) sameVerdict(other *Status) bool {
-	sameSound := len(s.Sick) == 0 || slices.Equal(s.Sound, other.Sound)
-	return sameSound && s.CutOff == other.CutOff && slices.Equal(s.SickNodes(), other.SickNodes())
+func (s *Status) equivalent(other *Status) bool {
+	sameHealthy := len(s.Degraded) == 0 || slices.Equal(s.Healthy, other.Healthy)
+	return sameHealthy && s.CutOff == other.CutOff && slices.Equal(s.DegradedNodes(), other.DegradedNodes())
 }

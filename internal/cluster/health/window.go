@@ -22,7 +22,7 @@ func (w *window) advance() {
 	w[0] = 0
 }
 
-func (w *window) figure() time.Duration {
+func (w *window) latency() time.Duration {
 	sorted := *w
 	slices.Sort(sorted[:])
 	return sorted[windowSeconds-slowSeconds]

@@ -66,9 +66,9 @@ type Partition struct {
 	// earlier target.
 	Abandoned []int32
 	// Unhealthy lists the nodes whose replica is corrupt or out of service during that change.
-	Unsound []int32
+	Unhealthy []int32
 	// Stalled means that the change is making no progress.
-	Stands bool
+	Stalled bool
 	// Pinned says that a client has chosen the replicas. They only move off leaving nodes and full disks.
 	Pinned bool
 	// Shrinks says that the partition may lose a replica to a drain if there are too few nodes.

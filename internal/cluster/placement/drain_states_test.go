@@ -56,7 +56,7 @@ func (c *smallCluster) state(stands bool) State {
 		}
 		s.Nodes = append(s.Nodes, n)
 	}
-	s.Partitions = []Partition{{Nodes: c.target.ids(), Shrinks: true, Changing: c.changing, Stands: c.changing && stands,
+	s.Partitions = []Partition{{Nodes: c.target.ids(), Shrinks: true, Changing: c.changing, Stalled: c.changing && stands,
 		Gaining: (c.target &^ (c.previous &^ c.damaged)).ids(), Losing: (c.previous &^ c.target).ids(),
 		Abandoned: (c.named &^ c.previous &^ c.target).ids()}}
 	return s

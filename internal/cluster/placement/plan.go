@@ -119,12 +119,12 @@ func (s *State) hangs(part *Partition) bool {
 // up like a new one. The metadata do not show the removal. Waits assumes it in two cases: no node
 // loses its replica, as after a cancellation, or a spare node can replace a node that is gone.
 func (s *State) Waits(part *Partition) bool {
-	if part.Stands {
+	if part.Stalled {
 		return true
 	}
 	before, up, upAfter := 0, 0, 0
 	for _, n := range s.Nodes {
-		serves := n.Up && !slices.Contains(part.Unsound, n.ID)
+		serves := n.Up && !slices.Contains(part.Unhealthy, n.ID)
 		wanted, gains := slices.Contains(part.Nodes, n.ID), slices.Contains(part.Gaining, n.ID)
 		if serves && wanted {
 			upAfter++
@@ -272,7 +272,7 @@ func (p *planner) empty() {
 			continue
 		}
 		leaving := part.Nodes[i]
-		switch to, j := p.refuge(part, i), p.toDrop(part, i); {
+		switch to, j := p.evacuationTarget(part, i), p.toDrop(part, i); {
 		case p.full():
 			return
 		case to != nil:
@@ -323,7 +323,7 @@ func (n *Node) drained() bool { return n.Leaving && !n.Absent }
 // evacuationTarget is like place, for a replica that must move: it falls back to a fuller disk. As a last
 // resort an unreachable replica goes to an avoided node, because the partition is under-replicated. A sole
 // replica does not, because that node would have to lead.
-func (p *planner) refuge(part *Partition, i int) *load {
+func (p *planner) evacuationTarget(part *Partition, i int) *load {
 	if to := p.place(part, i, targetMark); to != nil {
 		return to
 	}
@@ -338,7 +338,7 @@ func (p *planner) refuge(part *Partition, i int) *load {
 // while a new one's node is away, which is the likelier cause.
 func (p *planner) avoidFullDisk(part *Partition) {
 	leaving := func(id int32) bool { n := p.node(id); return n != nil && n.Leaving }
-	if !part.Stands || p.full() || !slices.ContainsFunc(slices.Concat(part.Losing, part.Abandoned), leaving) {
+	if !part.Stalled || p.full() || !slices.ContainsFunc(slices.Concat(part.Losing, part.Abandoned), leaving) {
 		return
 	}
 	suspects := part.Gaining
@@ -350,7 +350,7 @@ func (p *planner) avoidFullDisk(part *Partition) {
 		if n == nil || i < 0 || !n.lacksSpace(part) {
 			continue
 		}
-		if to := p.refuge(part, i); to != nil {
+		if to := p.evacuationTarget(part, i); to != nil {
 			p.change(part, with(part.Nodes, i, to.ID), Empty, "it is to leave a node, and node %d has no space for it", id)
 		}
 		return

@@ -234,12 +234,12 @@ func TestUnfinishedDeletionLeavesNoRecordsWhenItIsRepeated(t *testing.T) {
 		// room for that of the group.
 		offsets := []CommitPartition{{Topic: "t", Partition: 0}}
 		size := func(key []byte) int { return consumer.Record{Key: key}.Size() }
-		room := coord.BatchBytes - size(groupKey("g")) - size(offsetKey("g", record.TopicPartition{Topic: "t"}))
-		for room > 0 {
-			n := min(room, 30_000)
+		budget := coord.BatchBytes - size(groupKey("g")) - size(offsetKey("g", record.TopicPartition{Topic: "t"}))
+		for budget > 0 {
+			n := min(budget, 30_000)
 			name := strings.Repeat("u", n-size(offsetKey("g", record.TopicPartition{})))
 			offsets = append(offsets, CommitPartition{Topic: name, TopicID: uuid.UUID{1}, Partition: int32(len(offsets))})
-			room -= n
+			budget -= n
 		}
 		w.commit(CommitRequest{Generation: a.Epoch, Member: "a", Version: 9, Partitions: offsets}).ok()
 		w.consume(leaving("a")).ok()

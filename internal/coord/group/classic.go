@@ -109,8 +109,8 @@ type member struct {
 	removed bool // see classicGroup.updateOrder
 	// consumerEpoch is the member's last epoch before a downgrade to the classic protocol, or 0. It
 	// remains valid until the next generation begins.
-	told int32
-	last []byte // the assignment of the previous generation, until the leader sends a new one
+	consumerEpoch int32
+	last          []byte // the assignment of the previous generation, until the leader sends a new one
 
 	deadline time.Duration // when the session ends, or the id expires that no member has used
 	timer    coord.Timer
@@ -278,7 +278,7 @@ func (m *member) sameProtocols(protocols []Protocol) bool {
 // isCurrent reports whether a generation that a member sends is the current one, or the epoch that
 // the member still has (consumerEpoch).
 func (c *classicGroup) isCurrent(m *member, generation int32) bool {
-	return generation == c.generation || m.told > 0 && generation == m.told
+	return generation == c.generation || m.consumerEpoch > 0 && generation == m.consumerEpoch
 }
 
 // find returns the member that sends a request. If the request has an instance id, it must be that
@@ -302,8 +302,8 @@ func (c *classicGroup) find(id string, instance *string) (*member, error) {
 
 // readSubscriptions reads the topics that consumers subscribe to from their metadata. They stay
 // unknown if they are many and take more than budget bytes, which only keeps offsets for longer.
-func (c *classicGroup) readSubscriptions(room int) {
-	room = max(room+subscribedSize(c.subscribed), memberBytes*len(c.members))
+func (c *classicGroup) readSubscriptions(budget int) {
+	budget = max(budget+subscribedSize(c.subscribed), memberBytes*len(c.members))
 	c.setSubscribed(nil)
 	if c.protocolType != consumerProtocol || c.protocol == "" || len(c.members) == 0 {
 		return
@@ -320,7 +320,7 @@ func (c *classicGroup) readSubscriptions(room int) {
 		}
 	}
 	names := slices.AppendSeq(make([]string, 0, len(topics)), maps.Keys(topics))
-	if subscribedSize(names) <= room {
+	if subscribedSize(names) <= budget {
 		slices.Sort(names)
 		c.setSubscribed(names)
 	}
@@ -384,7 +384,7 @@ func (c *classicGroup) record(id string) coord.Record {
 	if c.awaitsDowngraded() {
 		// The members' epochs follow the value, where Kafka and earlier releases read no further.
 		for _, m := range c.order {
-			value = binary.BigEndian.AppendUint32(value, uint32(m.told))
+			value = binary.BigEndian.AppendUint32(value, uint32(m.consumerEpoch))
 		}
 	}
 	return coord.Record{Key: groupKey(id), Value: value}
@@ -392,5 +392,5 @@ func (c *classicGroup) record(id string) coord.Record {
 
 // awaitsDowngraded reports whether the group was a consumer group, and has had no generation since.
 func (c *classicGroup) awaitsDowngraded() bool {
-	return slices.ContainsFunc(c.order, func(m *member) bool { return m.told > 0 })
+	return slices.ContainsFunc(c.order, func(m *member) bool { return m.consumerEpoch > 0 })
 }

@@ -110,7 +110,7 @@ func (s *shard) joinGroup(req *JoinRequest, done func(JoinResult, error)) error 
 		err = ErrInconsistentProtocol
 	case !s.fits(c, req):
 		if m := c.members[req.Member]; m != nil {
-			s.expel(g, m, ErrGroupFull)
+			s.evict(g, m, ErrGroupFull)
 		}
 		err = ErrGroupFull
 	case req.Member == "":

@@ -142,7 +142,7 @@ func (s *shard) beginGeneration(g *group) {
 		if m.assignment != nil {
 			m.last = m.assignment
 		}
-		m.assignment, m.synced, m.told = nil, false, 0
+		m.assignment, m.synced, m.consumerEpoch = nil, false, 0
 		c.recount(m)
 		if m.onJoin == nil {
 			continue
@@ -229,7 +229,7 @@ func (s *shard) checkSession(g *group, m *member, now time.Duration) {
 		return
 	}
 	s.log.Info("a member's session has ended", "group", g.id, "member", m.id, "generation", g.classic.generation)
-	s.expel(g, m, ErrUnknownMember)
+	s.evict(g, m, ErrUnknownMember)
 }
 
 // idWait is how long a rebalance waits for a member that has got its id. Clients join with it at
@@ -250,7 +250,7 @@ func (s *shard) pendingIDDue(g *group, m *member) {
 }
 
 // evict removes a member and begins a rebalance.
-func (s *shard) expel(g *group, m *member, err error) {
+func (s *shard) evict(g *group, m *member, err error) {
 	s.removeMember(g, m, err)
 	g.classic.updateOrder()
 	s.rebalance(g)

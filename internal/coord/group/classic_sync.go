@@ -56,7 +56,7 @@ func (s *shard) syncGroup(req *SyncRequest, done func(SyncResult, error)) error 
 	switch {
 	case !c.isCurrent(m, req.Generation):
 		return ErrIllegalGeneration
-	case m.told > 0: // The consumer group may have told the member another protocol.
+	case m.consumerEpoch > 0: // The consumer group may have told the member another protocol.
 		return ErrRebalanceInProgress
 	case req.ProtocolType != nil && *req.ProtocolType != c.protocolType, req.Protocol != nil && *req.Protocol != c.protocol:
 		return ErrInconsistentProtocol

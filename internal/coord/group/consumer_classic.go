@@ -74,7 +74,7 @@ func (s *shard) joinConsumer(g *group, req *JoinRequest, done func(JoinResult, e
 // syncConsumer handles the sync of a classic member in a consumer group.
 func (s *shard) syncConsumer(g *group, req *SyncRequest, done func(SyncResult, error)) error {
 	c := g.consumer
-	if c.crowded() {
+	if c.queueFull() {
 		return ErrNotAvailable
 	}
 	var r SyncResult
@@ -114,7 +114,7 @@ func (s *shard) expectRejoin(g *group, id string) {
 // heartbeatConsumer handles the heartbeat of a classic member in a consumer group.
 func (s *shard) heartbeatConsumer(g *group, req *HeartbeatRequest, done func(error)) {
 	c := g.consumer
-	if c.crowded() {
+	if c.queueFull() {
 		s.Reply(func() { done(ErrNotAvailable) })
 		return
 	}
@@ -139,7 +139,7 @@ func (s *shard) heartbeatConsumer(g *group, req *HeartbeatRequest, done func(err
 // leaveConsumer removes classic members from a consumer group.
 func (s *shard) leaveConsumer(g *group, members []LeaveMember, done func([]error, error)) {
 	c := g.consumer
-	if c.crowded() {
+	if c.queueFull() {
 		s.Reply(func() { done(nil, ErrNotAvailable) })
 		return
 	}

@@ -84,7 +84,7 @@ func (c *consumerGroup) ended(err error, proceed func()) {
 	if staysClassic && !errors.Is(err, errNoMemory) { // That is known before endClassicWaits.
 		s.revertToClassic(g)
 	}
-	s.beginAnew(waiting)
+	s.restartOps(waiting)
 }
 
 func (c *consumerGroup) idle() {
@@ -132,7 +132,7 @@ func (c *Coordinator) DescribeConsumer(id string, done func(consumer.Description
 		if errors.Is(err, ErrNotAvailable) || err == nil && g.consumer == nil {
 			err = ErrGroupNotFound
 		}
-		if err == nil && g.consumer.crowded() {
+		if err == nil && g.consumer.queueFull() {
 			err = ErrNotAvailable
 		}
 		if err != nil {

@@ -43,7 +43,7 @@ func (s *shard) consumerHeartbeat(hb *consumer.Heartbeat, done func(ConsumerAnsw
 	if err != nil {
 		return err
 	}
-	if g.consumer.crowded() {
+	if g.consumer.queueFull() {
 		return ErrNotAvailable
 	}
 	var answer ConsumerAnswer

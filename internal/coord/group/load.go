@@ -201,7 +201,7 @@ func (s *shard) replayGroup(key, value []byte) error {
 	}
 	if n := len(v.AppendTo(nil)); len(value) == n+4*len(c.order) { // see classicGroup.record
 		for i, m := range c.order {
-			m.told = int32(binary.BigEndian.Uint32(value[n+4*i:]))
+			m.consumerEpoch = int32(binary.BigEndian.Uint32(value[n+4*i:]))
 		}
 	}
 	g.classic = c

@@ -85,7 +85,7 @@ func newMembership(s *shard, g *group, p protocol) membership {
 func (m *membership) inUse() bool { return m.protocol.size() > 0 || m.writing || len(m.queue) > 0 }
 
 // queueFull reports whether new client requests must be rejected because too many are queued.
-func (m *membership) crowded() bool { return len(m.queue) >= m.s.coordinator.cfg.Limits.MemberIDs }
+func (m *membership) queueFull() bool { return len(m.queue) >= m.s.coordinator.cfg.Limits.MemberIDs }
 
 // enqueue adds an operation to the queue. It runs at once if no change is being written.
 func (m *membership) enqueue(op operation) {

@@ -39,7 +39,7 @@ func (s *shard) upgrade(g *group, ch *consumer.Change) error {
 	}
 	var members []consumer.ClassicMember
 	for _, m := range g.classic.order {
-		cm := consumer.ClassicMember{Assignment: m.assignment, Generation: m.told, Member: consumer.Member{ID: m.id, Instance: m.instance, ClientID: m.clientID,
+		cm := consumer.ClassicMember{Assignment: m.assignment, Generation: m.consumerEpoch, Member: consumer.Member{ID: m.id, Instance: m.instance, ClientID: m.clientID,
 			ClientHost: m.clientHost, RebalanceTimeout: m.rebalanceTimeout, Classic: &consumer.Classic{SessionTimeout: m.sessionTimeout}}}
 		// The protocol that the classic group uses comes first, because the member's assignment is
 		// encoded for it.
@@ -172,13 +172,13 @@ func (s *shard) downgrade(g *group) {
 			s.renewSession(m)
 		}
 		s.rebalance(g)
-		s.beginAnew(waiting)
+		s.restartOps(waiting)
 	}, done: func(error) {}})
 }
 
 // restartOps restarts the operations that were queued on a consumer group, after the group has become
 // a classic group.
-func (s *shard) beginAnew(waiting []operation) {
+func (s *shard) restartOps(waiting []operation) {
 	for _, op := range waiting {
 		s.Reply(func() { op.done(errNowClassic) })
 	}
@@ -191,7 +191,7 @@ func (s *shard) downgraded(g *group) *classicGroup {
 	classic.state, classic.generation, classic.protocolType = Stable, generation, consumerProtocol
 	for i := range members {
 		cm := &members[i]
-		m := &member{instance: cm.Instance, assignment: cm.Assignment, synced: true, told: cm.Generation, incarnation: incarnation{
+		m := &member{instance: cm.Instance, assignment: cm.Assignment, synced: true, consumerEpoch: cm.Generation, incarnation: incarnation{
 			id: cm.ID, clientID: cm.ClientID, clientHost: cm.ClientHost, sessionTimeout: cm.Classic.SessionTimeout, rebalanceTimeout: cm.RebalanceTimeout,
 		}}
 		for _, p := range cm.Classic.Protocols {
@@ -209,7 +209,7 @@ func (s *shard) downgraded(g *group) *classicGroup {
 // group. An offset commit waits for that. Its records would come after those of the classic group
 // in the log, so the classic group must check the commit.
 func (s *shard) afterDowngrade(g *group, f func(error)) error {
-	if g.consumer.crowded() {
+	if g.consumer.queueFull() {
 		return ErrNotAvailable
 	}
 	g.consumer.enqueue(operation{run: func(*consumer.Change) error { return nil }, done: func(err error) {
@@ -247,7 +247,7 @@ func (s *shard) makeEmptyClassic(g *group, done func(error)) {
 			// that join at the same time would have it emptied for each other again and again.
 			waiting := c.queue
 			c.queue, g.consumer, g.classic = nil, nil, classic
-			s.beginAnew(waiting)
+			s.restartOps(waiting)
 		}
 	}, done: done})
 }

@@ -630,7 +630,7 @@ func (s *shard) expire() {
 	}
 	s.dropUnknownTopics()
 	now, retention := s.coordinator.ExpiryTime(), s.coordinator.cfg.Settings.OffsetsRetention.Milliseconds()
-	cameBack := s.cameBackAt(now)
+	cameBack := s.recoveredAt(now)
 	for _, g := range s.sorted() {
 		if g.deleting {
 			continue

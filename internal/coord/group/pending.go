@@ -80,7 +80,7 @@ type transaction struct {
 	// The producer's commits are numbered in order of arrival. lastReceived is the latest sequence
 	// number, written is that of the last commit passed to the log, and marked is the last one before
 	// the producer's latest marker.
-	came, written, marked int64
+	lastReceived, written, marked int64
 	// epoch is that of the producer's last marker, 0 if no commit has waited across one.
 	epoch int16
 	// offsets says which pending offsets the transaction has had. Tombstones may have removed some
@@ -108,9 +108,9 @@ func (s *shard) transaction(producer int64) *transaction {
 // caller calls answered with the shard's lock held. answered calls idle if no other commit is in
 // flight.
 func (t *transaction) beginCommit(idle func()) (turn int64, answered func()) {
-	t.came++
+	t.lastReceived++
 	t.unanswered++
-	return t.came, func() {
+	return t.lastReceived, func() {
 		if t.unanswered--; t.unanswered == 0 {
 			idle()
 		}
@@ -148,7 +148,7 @@ func (s *shard) endTransaction(producer int64, commit bool) {
 	}
 	ended := t.offsets
 	s.addMemory(-t.bytes)
-	t.offsets, t.bytes, t.marked = nil, 0, t.came
+	t.offsets, t.bytes, t.marked = nil, 0, t.lastReceived
 	s.forgetUnused(producer)
 	nameOnly := false
 	for i, p := range ended {

@@ -138,7 +138,7 @@ func (c *Config) recovering(topic string, index int32) bool {
 
 // recoveredAt returns when the shard's partition was last restored or recovered, in ms since 1970, or 0.
 // While that is under way, it returns now.
-func (s *shard) cameBackAt(now int64) int64 {
+func (s *shard) recoveredAt(now int64) int64 {
 	if s.coordinator.cfg.Image == nil {
 		return 0
 	}

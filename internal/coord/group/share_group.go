@@ -51,7 +51,7 @@ func (s *shard) findShareGroup(id string, create bool) (*shareGroup, error) {
 		return nil, err
 	case g.share == nil:
 		return nil, errNoShareGroup
-	case g.share.crowded():
+	case g.share.queueFull():
 		return nil, ErrNotAvailable
 	}
 	return g.share, nil

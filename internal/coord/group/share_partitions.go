@@ -146,7 +146,7 @@ func (sg *shareGroup) dropTopics(which func(share.Topic) bool, done func([]share
 
 // delete is the first step of Coordinator.Delete for a group that is not deletable as it is.
 func (sg *shareGroup) delete(done func(error)) {
-	if sg.crowded() || sg.size() == 0 && len(sg.state.Topics()) == 0 {
+	if sg.queueFull() || sg.size() == 0 && len(sg.state.Topics()) == 0 {
 		sg.s.Reply(func() { done(ErrNotAvailable) })
 		return
 	}

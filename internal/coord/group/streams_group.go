@@ -43,7 +43,7 @@ func (s *shard) findStreamsGroup(id string, joins bool) (*streamsGroup, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case g.streams != nil && g.streams.crowded():
+	case g.streams != nil && g.streams.queueFull():
 		return nil, ErrNotAvailable
 	case g.streams != nil:
 	case !joins || !g.isClassic() || len(g.classic.members) > 0:
@@ -157,7 +157,7 @@ func (c *Coordinator) DescribeStreams(id string, done func(streams.Description, 
 // joinClassic makes an empty streams group a classic one with the same offsets, and then handles
 // the join again. It returns an error, or answers with done.
 func (sg *streamsGroup) joinClassic(req *JoinRequest, done func(JoinResult, error)) error {
-	if sg.crowded() {
+	if sg.queueFull() {
 		return ErrNotAvailable
 	}
 	s, g := sg.s, sg.g
@@ -212,11 +212,11 @@ func (sg *streamsGroup) begin() func(*consumer.Change) ([]coord.Record, error) {
 	sg.env = &streams.Env{Settings: c.cfg.Streams(sg.g.id), Topics: c.topics(), Now: c.Now(), WallTime: c.WallTime(),
 		MaxDescribed: c.cfg.Limits.GroupBytes, MaxBytes: before + min(c.freeMemory(), math.MaxInt-before)}
 	return func(ch *consumer.Change) (records []coord.Record, err error) {
-		room := c.reserveMemory()
+		budget := c.reserveMemory()
 		if sg.state.Planned() > 2*planned { // The reserve is for applications that run already.
-			room = c.freeMemory()
+			budget = c.freeMemory()
 		}
-		if sg.state.Bytes()-before > room {
+		if sg.state.Bytes()-before > budget {
 			return nil, errNoMemory
 		}
 		if sg.state.Written() {

@@ -50,7 +50,7 @@ func (s *shard) end(t *transaction, req *EndRequest, done func(identity, error))
 // endedBy returns the metadata after an EndRequest. repeated means that the request is a retry and the
 // metadata is unchanged. The error is ErrConcurrent if the request must wait for the previous
 // transaction to complete.
-func (f *facts) endedBy(req *EndRequest, now int64) (next facts, repeated bool, err error) {
+func (f *txnMetadata) endedBy(req *EndRequest, now int64) (next txnMetadata, repeated bool, err error) {
 	if f.state.ends() && f.next >= 0 && req.ProducerID == f.next {
 		return *f, false, ErrConcurrent // The producer has its new id already, and the metadata does not.
 	}
@@ -101,6 +101,6 @@ func (f *facts) endedBy(req *EndRequest, now int64) (next facts, repeated bool, 
 
 // follows reports whether the end of a transaction with this producer and epoch has led to the
 // present ones.
-func (f *facts) follows(producer int64, epoch int16) bool {
+func (f *txnMetadata) follows(producer int64, epoch int16) bool {
 	return epoch == f.before && (producer == f.producer && epoch == f.epoch-1 || producer == f.previous && f.epoch == 0)
 }

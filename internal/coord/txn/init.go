@@ -61,7 +61,7 @@ func (s *shard) init(t *transaction, req *InitRequest, fenced bool, done func(id
 
 // initiated returns the metadata after an InitRequest. retry means that the request is a duplicate and
 // the metadata is unchanged.
-func (f *facts) initiated(req *InitRequest, now int64) (next facts, retry bool, err error) {
+func (f *txnMetadata) initiated(req *InitRequest, now int64) (next txnMetadata, retry bool, err error) {
 	next = *f
 	next.state, next.partitions, next.timeout, next.updated, next.before = Empty, nil, req.TimeoutMs, now, -1
 	if f.epoch < 0 {

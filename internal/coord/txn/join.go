@@ -87,7 +87,7 @@ func (s *shard) runJoins(t *transaction) {
 
 // checkProducer returns an error if the transactional id does not belong to the producer, or not
 // any more.
-func (f *facts) checkProducer(producer int64, epoch int16) error {
+func (f *txnMetadata) checkProducer(producer int64, epoch int16) error {
 	switch {
 	case f.epoch < 0 || producer != f.producer:
 		return ErrUnknownProducer

@@ -76,14 +76,14 @@ func TestTheEpochThatFencesCannotBeUsed(t *testing.T) {
 // and no partition would take its markers. So that release must not find the tag beside this epoch,
 // unless a new producer id follows.
 func TestThePreviousReleaseCannotHandOutTheEpochThatFences(t *testing.T) {
-	last := &transaction{facts: newFacts(7)}
+	last := &transaction{txnMetadata: newFacts(7)}
 	last.epoch, last.state = lastEpoch, Ongoing
 	aborted := last.aborted(true, 1)
 	committed, _, _ := last.endedBy(&EndRequest{
 		ProducerID: 7, Epoch: lastEpoch, Commit: true, Raises: true, NewProducerID: 8,
 	}, 1)
 	for name, c := range map[string]struct {
-		facts
+		txnMetadata
 		visible bool
 	}{
 		"being aborted":           {aborted, false},

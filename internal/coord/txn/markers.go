@@ -66,8 +66,8 @@ func (s *shard) complete(t *transaction) {
 	s.StopTimer(&t.markerTimer)
 	t.unmarked = nil
 	now := s.coordinator.WallTime()
-	s.coordinator.counters.ended(&t.facts, now)
-	t.facts = t.complete(now)
+	s.coordinator.counters.ended(&t.txnMetadata, now)
+	t.txnMetadata = t.complete(now)
 	s.save(t)
 	s.run(t)
 }

@@ -9,8 +9,8 @@ import (
 
 // manyPartitions returns a transaction with 100,000 partitions of the topic t, which was created
 // again, with other partitions in the transaction.
-func manyPartitions() facts {
-	f := facts{state: Ongoing}
+func manyPartitions() txnMetadata {
+	f := txnMetadata{state: Ongoing}
 	for i := range int32(100_000) {
 		f.partitions = append(f.partitions, Partition{"t", uuid.UUID{byte(i % 2)}, i})
 	}

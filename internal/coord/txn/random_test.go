@@ -561,14 +561,14 @@ func (m *randomModel) check() {
 	if len(m.log.held) > 0 || m.log.fail != nil {
 		return
 	}
-	read := func(c *Coordinator) map[string]facts {
-		out := map[string]facts{}
+	read := func(c *Coordinator) map[string]txnMetadata {
+		out := map[string]txnMetadata{}
 		c.EachServing(func(st coord.State) {
 			for _, t := range st.(*shard).sorted() {
 				if t.writing || t.epoch < 0 {
 					continue
 				}
-				f := t.facts
+				f := t.txnMetadata
 				if f.state.ends() {
 					f = f.complete(0) // The completed state is not always written.
 				}
@@ -595,7 +595,7 @@ func (m *randomModel) check() {
 			m.errorf("%s is %+v, and the log does not have it", id, f)
 			continue
 		}
-		g := t.facts
+		g := t.txnMetadata
 		if g.state.ends() {
 			g = g.complete(0)
 		}

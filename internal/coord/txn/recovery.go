@@ -33,11 +33,11 @@ type Open struct {
 }
 
 // RecoveryAction says what a recovery does with an open transaction.
-type Verdict int8
+type RecoveryAction int8
 
 const (
 	// Torn aborts it, because no decision has its number. It may be committed in other partitions.
-	Torn Verdict = iota
+	Torn RecoveryAction = iota
 	Abort
 	Commit
 	// Leave leaves it to its coordinator.
@@ -54,8 +54,8 @@ var ErrSettling = errors.New("transactions are being aborted")
 //
 // done receives an action for each transaction in open. The action is Torn if this partition does not
 // know the producer.
-func (c *Coordinator) Settle(index int32, open []Open, done func([]Verdict, error)) {
-	coord.AskPartition(c.Runtime, index, done, func(st coord.State, done func([]Verdict, error)) {
+func (c *Coordinator) Settle(index int32, open []Open, done func([]RecoveryAction, error)) {
+	coord.AskPartition(c.Runtime, index, done, func(st coord.State, done func([]RecoveryAction, error)) {
 		s, outdated := st.(*shard), c.cfg.Recovering(Topic, index)
 		recovering := func(p Partition) bool { return c.cfg.Recovering(p.Topic, p.Index) }
 		byProducer := map[int64]*transaction{}
@@ -69,13 +69,13 @@ func (c *Coordinator) Settle(index int32, open []Open, done func([]Verdict, erro
 				s.abandon(t, fence)
 			}
 		}
-		verdicts := make([]Verdict, len(open))
+		actions := make([]RecoveryAction, len(open))
 		for i, o := range open {
 			if t := byProducer[o.Producer]; t != nil {
-				verdicts[i] = t.verdict(o, recovering(o.Partition), outdated)
+				actions[i] = t.recoveryAction(o, recovering(o.Partition), outdated)
 			}
 		}
-		s.Reply(func() { done(verdicts, err) })
+		s.Reply(func() { done(actions, err) })
 	})
 }
 
@@ -84,7 +84,7 @@ func (s *shard) abandon(t *transaction, fence bool) {
 	if t.writing || s.unloaded {
 		return
 	}
-	next := t.facts
+	next := t.txnMetadata
 	if t.state == Ongoing {
 		next = t.aborted(true, s.coordinator.WallTime())
 		if fence {
@@ -100,7 +100,7 @@ func (s *shard) abandon(t *transaction, fence bool) {
 
 // recoveryAction decides how to resolve the producer's open transaction. shortened means that its
 // partition may have lost markers, and outdated that f may lack later transactions.
-func (f *facts) verdict(o Open, shortened, outdated bool) Verdict {
+func (f *txnMetadata) recoveryAction(o Open, shortened, outdated bool) RecoveryAction {
 	marking := f.state.ends() && hasNamed(f.partitions, o.Partition.Topic, o.Partition.Index) && o.LastEnded < f.started
 	if !shortened && (!outdated || marking && f.committed()) {
 		return Leave

@@ -7,7 +7,7 @@ import (
 func TestARecoveryCommitsOnlyWhatADecisionIsAbout(t *testing.T) {
 	here := Partition{Topic: "t"}
 	// run returns the stored decision about the next transaction, which has a number.
-	run := func(f facts, number int64, commit, raises bool) facts {
+	run := func(f txnMetadata, number int64, commit, raises bool) txnMetadata {
 		if f.state.ends() {
 			f = f.complete(number)
 		}
@@ -27,11 +27,11 @@ func TestARecoveryCommitsOnlyWhatADecisionIsAbout(t *testing.T) {
 	older.origin = origin{}
 	for _, c := range []struct {
 		name                string
-		f                   facts
+		f                   txnMetadata
 		epoch               int16
 		lastEnded           int64
 		shortened, outdated bool
-		want                Verdict
+		want                RecoveryAction
 	}{
 		{"aborted", first, 0, 0, true, true, Abort},
 		{"committed", second, 0, 10, true, true, Commit},
@@ -45,7 +45,7 @@ func TestARecoveryCommitsOnlyWhatADecisionIsAbout(t *testing.T) {
 		{"an earlier release", older, 0, 10, true, false, Torn},
 		{"nothing is lost", first, 0, 0, false, false, Leave},
 	} {
-		if got := c.f.verdict(Open{Partition: here, Producer: 7, Epoch: c.epoch, LastEnded: c.lastEnded}, c.shortened, c.outdated); got != c.want {
+		if got := c.f.recoveryAction(Open{Partition: here, Producer: 7, Epoch: c.epoch, LastEnded: c.lastEnded}, c.shortened, c.outdated); got != c.want {
 			t.Errorf("%s: verdict %d, want %d", c.name, got, c.want)
 		}
 	}

@@ -45,7 +45,7 @@ func (s *shard) Replay(_ int64, key, value []byte) error {
 	if err != nil {
 		return err
 	}
-	s.add(k.TransactionalID).facts = f
+	s.add(k.TransactionalID).txnMetadata = f
 	return nil
 }
 
@@ -84,7 +84,7 @@ func (s *shard) sorted() []*transaction {
 func (s *shard) add(id string) *transaction {
 	t := s.ids[id]
 	if t == nil {
-		t = &transaction{id: id, facts: newFacts(-1)}
+		t = &transaction{id: id, txnMetadata: newFacts(-1)}
 		t.timeoutTimer = coord.NewTimer(func(time.Duration) { s.timedOut(t) })
 		t.holdTimer = coord.NewTimer(func(now time.Duration) { s.answerHeld(t, now) })
 		t.markerTimer = coord.NewTimer(func(time.Duration) { s.sendMarkers(t) })
@@ -110,7 +110,7 @@ func (s *shard) expire() {
 	}
 	s.AppendAll(coord.Split(records), func(first, count int, _ int64) {
 		for _, t := range gone[first : first+count] {
-			t.facts = newFacts(-1)
+			t.txnMetadata = newFacts(-1)
 		}
 	}, func(err error) {
 		if err != nil {

@@ -58,7 +58,7 @@ func comparePartitions(a, b Partition) int {
 const lastEpoch = math.MaxInt16 - 1
 
 // txnMetadata is the persistent state of a transactional id. An update replaces it as a whole.
-type facts struct {
+type txnMetadata struct {
 	producer int64
 	epoch    int16 // -1: the id is new
 	// before is the producer's epoch before it was last raised. With this epoch the producer may
@@ -78,8 +78,8 @@ type facts struct {
 	origin  origin
 }
 
-func newFacts(producer int64) facts {
-	return facts{producer: producer, epoch: -1, before: -1, previous: -1, next: -1}
+func newFacts(producer int64) txnMetadata {
+	return txnMetadata{producer: producer, epoch: -1, before: -1, previous: -1, next: -1}
 }
 
 // Tagged fields that Kafka does not know, and skips. Release e197422 knows only tagBefore.
@@ -95,7 +95,7 @@ const (
 
 func keyOf(id string) []byte { k := kmsg.TxnMetadataKey{TransactionalID: id}; return k.AppendTo(nil) }
 
-func (f *facts) record(id string) coord.Record {
+func (f *txnMetadata) record(id string) coord.Record {
 	v := kmsg.NewTxnMetadataValue()
 	v.Version = 1
 	v.ProducerID, v.ProducerEpoch, v.TimeoutMillis, v.State = f.producer, f.epoch, f.timeout, kmsg.TransactionState(f.state)
@@ -125,17 +125,17 @@ func (f *facts) record(id string) coord.Record {
 	return coord.Record{Key: keyOf(id), Value: v.AppendTo(nil)}
 }
 
-func parseFacts(value []byte) (facts, error) {
+func parseFacts(value []byte) (txnMetadata, error) {
 	v := kmsg.NewTxnMetadataValue()
 	if err := v.ReadFrom(value); err != nil {
-		return facts{}, err
+		return txnMetadata{}, err
 	}
-	f := facts{
+	f := txnMetadata{
 		producer: v.ProducerID, epoch: v.ProducerEpoch, before: -1, previous: v.PreviousProducerID, next: v.NextProducerID,
 		timeout: v.TimeoutMillis, state: State(v.State), started: v.StartTimestamp, updated: v.LastUpdateTimestamp,
 	}
 	if f.state < Empty || f.state > CompleteAbort {
-		return facts{}, fmt.Errorf("state %d", v.State)
+		return txnMetadata{}, fmt.Errorf("state %d", v.State)
 	}
 	for _, t := range v.Topics {
 		var id uuid.UUID
@@ -161,7 +161,7 @@ func parseFacts(value []byte) (facts, error) {
 }
 
 // has reports whether the transaction is ongoing and has all of these partitions.
-func (f *facts) has(all []Partition) bool {
+func (f *txnMetadata) has(all []Partition) bool {
 	if f.state != Ongoing {
 		return false
 	}
@@ -175,7 +175,7 @@ func (f *facts) has(all []Partition) bool {
 
 // names reports whether the transaction is ongoing and has partitions with these names, regardless
 // of the topics' ids.
-func (f *facts) names(all []Partition) bool {
+func (f *txnMetadata) names(all []Partition) bool {
 	return f.state == Ongoing && !slices.ContainsFunc(all, func(p Partition) bool { return !hasNamed(f.partitions, p.Topic, p.Index) })
 }
 
@@ -194,7 +194,7 @@ func hasNamed(sorted []Partition, topic string, index int32) bool {
 }
 
 // with returns the metadata with more partitions. It begins a transaction if none is ongoing.
-func (f *facts) with(more []Partition, now int64) facts {
+func (f *txnMetadata) with(more []Partition, now int64) txnMetadata {
 	next := *f
 	next.updated = now
 	if f.state != Ongoing {
@@ -211,7 +211,7 @@ func (f *facts) with(more []Partition, now int64) facts {
 }
 
 // ending returns the metadata with the decision to commit or abort, and with the given producer epoch.
-func (f *facts) ending(commit bool, epoch, before int16, now int64) facts {
+func (f *txnMetadata) ending(commit bool, epoch, before int16, now int64) txnMetadata {
 	next := *f
 	next.state, next.epoch, next.before, next.updated = PrepareAbort, epoch, before, now
 	if commit {
@@ -221,7 +221,7 @@ func (f *facts) ending(commit bool, epoch, before int16, now int64) facts {
 }
 
 // complete returns the metadata once every partition has its marker.
-func (f *facts) complete(now int64) facts {
+func (f *txnMetadata) complete(now int64) txnMetadata {
 	next := *f
 	next.state, next.partitions, next.updated = f.state+(CompleteCommit-PrepareCommit), nil, now
 	if f.next >= 0 {
@@ -232,7 +232,7 @@ func (f *facts) complete(now int64) facts {
 
 // rotated returns the metadata with another producer id, because the epochs of the present one are
 // used up.
-func (f *facts) rotated(producer int64, now int64) facts {
+func (f *txnMetadata) rotated(producer int64, now int64) txnMetadata {
 	next := *f
 	next.producer, next.epoch, next.previous, next.updated = producer, 0, f.producer, now
 	return next
@@ -240,7 +240,7 @@ func (f *facts) rotated(producer int64, now int64) facts {
 
 // identity returns the producer id and the epoch with which the producer goes on after this
 // transaction.
-func (f *facts) identity() identity {
+func (f *txnMetadata) identity() identity {
 	if f.next >= 0 {
 		return identity{f.next, 0}
 	}
@@ -248,4 +248,4 @@ func (f *facts) identity() identity {
 }
 
 // committed reports whether the last decision was to commit.
-func (f *facts) committed() bool { return f.state == PrepareCommit || f.state == CompleteCommit }
+func (f *txnMetadata) committed() bool { return f.state == PrepareCommit || f.state == CompleteCommit }

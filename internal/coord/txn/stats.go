@@ -40,7 +40,7 @@ func (c *Coordinator) Stats() Stats {
 }
 
 // ended counts a transaction of which every partition has its marker.
-func (n *counters) ended(f *facts, now int64) {
+func (n *counters) ended(f *txnMetadata, now int64) {
 	if len(f.partitions) == 0 {
 		return // there was nothing to end
 	}

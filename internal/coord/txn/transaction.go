@@ -13,7 +13,7 @@ import (
 // transaction is a transactional id with its current or last transaction.
 type transaction struct {
 	id string
-	facts
+	txnMetadata
 	writing bool       // A metadata write is in flight, and requests wait for it.
 	queue   []*request // in the order in which they came
 
@@ -96,12 +96,12 @@ func (s *shard) answerHeld(t *transaction, now time.Duration) {
 
 // write appends next to the log and makes it the current metadata once it commits. It then calls
 // answer without the lock.
-func (s *shard) write(t *transaction, next facts, answer func(error)) {
+func (s *shard) write(t *transaction, next txnMetadata, answer func(error)) {
 	t.writing = true
 	ended := func(_ int64, err error) {
 		t.writing = false
 		if err == nil {
-			t.facts = next
+			t.txnMetadata = next
 			s.entered(t)
 		} else {
 			err = coord.ClientError(err, ErrTooManyPartitions)
@@ -176,7 +176,7 @@ const timeoutPause = 100 * time.Millisecond
 // aborted returns the metadata with the transaction aborted, and with a new epoch, so that late
 // requests of the transaction are refused. goesOn says whether the producer that began the
 // transaction may ask for the new epoch and go on. Otherwise the producer is fenced.
-func (t *transaction) aborted(goesOn bool, now int64) facts {
+func (t *transaction) aborted(goesOn bool, now int64) txnMetadata {
 	before := int16(-1)
 	if goesOn {
 		before = t.epoch

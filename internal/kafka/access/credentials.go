@@ -25,7 +25,7 @@ func (g *Guard) Mechanisms(p config.Protocol) []string {
 // CheckPassword checks the password of a user. The error matches auth.ErrCredentials if the user
 // does not exist or has another one.
 func (g *Guard) CheckPassword(ctx context.Context, user, password string) error {
-	return g.inTurn(ctx, func(users *auth.Users) error { return auth.CheckPassword(user, password, users) })
+	return g.withPasswordSlot(ctx, func(users *auth.Users) error { return auth.CheckPassword(user, password, users) })
 }
 
 // CheckToken returns the user and the expiry of a token, if clients can authenticate with it on a
@@ -39,7 +39,7 @@ func (g *Guard) CheckToken(ctx context.Context, token string) (user string, ends
 
 // withPasswordSlot runs a password check. Concurrency is limited, because each check takes milliseconds
 // of CPU time.
-func (g *Guard) inTurn(ctx context.Context, check func(*auth.Users) error) error {
+func (g *Guard) withPasswordSlot(ctx context.Context, check func(*auth.Users) error) error {
 	if _, err := clock.Recv(g.cfg.Clock, ctx, g.passwordChecks); err != nil {
 		return err
 	}

@@ -76,7 +76,7 @@ func (g *Guard) CurrentPolicy(ctx context.Context, loggedIn bool) (*auth.Policy,
 
 // DegradedWait is how long a client waits for the controller at a node that is degraded or
 // network-partitioned. Another node serves it sooner.
-const ShunnedWait = 500 * time.Millisecond
+const DegradedWait = 500 * time.Millisecond
 
 // AwaitCurrent returns nil once this node's metadata is recent enough to authorize a request, which it
 // usually is. It waits for a third of Config.PermissionAge at most.
@@ -93,8 +93,8 @@ func (g *Guard) AwaitCurrent(ctx context.Context) error {
 		return nil
 	}
 	wait := g.cfg.PermissionAge / 3
-	if g.cfg.Shunned != nil && g.cfg.Shunned() {
-		wait = min(wait, ShunnedWait)
+	if g.cfg.Degraded != nil && g.cfg.Degraded() {
+		wait = min(wait, DegradedWait)
 	}
 	expired, stop := clock.After(g.cfg.Clock, wait)
 	defer stop()

@@ -30,7 +30,7 @@ type Config struct {
 	// Confirm is nil, the metadata is always considered current.
 	Confirm func(ctx context.Context) error
 	// Degraded says whether clients should leave this node. nil says that they never should.
-	Shunned func() bool
+	Degraded func() bool
 	// PermissionAge is the maximum age of the metadata used for authorization.
 	PermissionAge time.Duration
 	// Draining is closed when the server stops, which ends all waits.

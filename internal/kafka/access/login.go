@@ -186,7 +186,7 @@ var errBadToken = errors.New("the token was refused")
 
 // checkPlain checks a token of PLAIN.
 func (l *Login) checkPlain(ctx context.Context, token []byte) (user string, err error) {
-	err = l.session.guard.inTurn(ctx, func(users *auth.Users) (err error) {
+	err = l.session.guard.withPasswordSlot(ctx, func(users *auth.Users) (err error) {
 		l.users = users
 		user, err = auth.CheckPlain(token, users)
 		return err

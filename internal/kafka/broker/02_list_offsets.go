@@ -136,7 +136,7 @@ func (b *Broker) listOffset(
 			return kerr.UnsupportedVersion
 		}
 	}
-	at, kerror := b.place(rc, img, rt.Topic, &rt.UnknownTags, rp.Partition)
+	at, kerror := b.locatePartition(rc, img, rt.Topic, &rt.UnknownTags, rp.Partition)
 	if kerror != nil {
 		return kerror
 	}
@@ -157,7 +157,7 @@ func (b *Broker) listOffset(
 
 // listOffsetAt asks the node that leads the partition, in proxy mode.
 func (b *Broker) listOffsetAt(
-	ctx context.Context, may access.Permit, at *place, rp *kmsg.ListOffsetsRequestTopicPartition, isolation int8,
+	ctx context.Context, may access.Permit, at *partitionTarget, rp *kmsg.ListOffsetsRequestTopicPartition, isolation int8,
 	op *kmsg.ListOffsetsResponseTopicPartition,
 ) *kerr.Error {
 	req := kmsg.NewPtrListOffsetsRequest()

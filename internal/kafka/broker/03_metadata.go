@@ -270,7 +270,7 @@ func (b *Broker) autoCreate(ctx context.Context, rc *request.Context, img *metad
 		}
 		if reserved(*rt.Topic) {
 			tried[*rt.Topic] = kerr.UnknownTopicOrPartition
-			b.env.Complain("topic not auto-created, because a link may copy one of that name", "topic", request.ShortName(*rt.Topic))
+			b.env.WarnRateLimited("topic not auto-created, because a link may copy one of that name", "topic", request.ShortName(*rt.Topic))
 			continue
 		}
 		topics = append(topics, controller.NewTopic{Name: *rt.Topic, Partitions: -1, ReplicationFactor: -1})
@@ -299,7 +299,7 @@ func (b *Broker) autoCreate(ctx context.Context, rc *request.Context, img *metad
 		if r.Err == nil || errors.Is(r.Err, controller.ErrTopicExists) {
 			await = append(await, r.Name)
 		} else {
-			b.env.Complain("topic not auto-created", "topic", request.ShortName(r.Name), "error", r.Err)
+			b.env.WarnRateLimited("topic not auto-created", "topic", request.ShortName(r.Name), "error", r.Err)
 		}
 	}
 	b.changedTopics(rc, "topics were created because a client has asked for them", made)
@@ -356,7 +356,7 @@ func (b *Broker) brokers(img *metadata.Image, rc *request.Context, named map[int
 	}
 	for _, id := range slices.Sorted(maps.Keys(img.Nodes)) {
 		n := img.Nodes[id]
-		if at, ok := mode.Endpoint(n); ok && (named[id] || b.listed(rc, id)) {
+		if at, ok := mode.Endpoint(n); ok && (named[id] || b.inBrokerList(rc, id)) {
 			add(id, at.Host, at.Port, request.RackOf(n))
 		}
 	}

@@ -66,13 +66,13 @@ func handleFindCoordinator(b *Broker, ctx context.Context, rc *request.Context, 
 		waiting, cancel := clock.WithTimeout(ctx, b.env.Clock, b.cfg.AutoCreateWait)
 		defer cancel()
 		if err = b.ensureOffsetsTopic(waiting); err == nil {
-			_ = b.env.Cluster.Await(waiting, func() bool { return b.sendsOn(rc) || b.coordinatorsKnown(b.offsetsPartition, keys) })
+			_ = b.env.Cluster.Await(waiting, func() bool { return b.redirectsClient(rc) || b.coordinatorsKnown(b.offsetsPartition, keys) })
 		}
 	case req.CoordinatorType == coordinatorTransaction:
 		waiting, cancel := clock.WithTimeout(ctx, b.env.Clock, b.cfg.AutoCreateWait)
 		defer cancel()
 		if err = b.ensureTransactionsTopic(waiting); err == nil {
-			_ = b.env.Cluster.Await(waiting, func() bool { return b.sendsOn(rc) || b.coordinatorsKnown(b.transactionPartition, keys) })
+			_ = b.env.Cluster.Await(waiting, func() bool { return b.redirectsClient(rc) || b.coordinatorsKnown(b.transactionPartition, keys) })
 		}
 	default:
 		err = request.Coded(kerr.InvalidRequest, "unknown coordinator key type")

@@ -36,7 +36,7 @@ func handleHeartbeat(b *Broker, ctx context.Context, rc *request.Context, r kmsg
 	}
 	if err == nil {
 		beat := group.HeartbeatRequest{Group: req.Group, Generation: req.Generation, Member: req.MemberID, Instance: req.InstanceID}
-		_, err = request.WaitAtRest(b.env, ctx, rc, func(done func(struct{}, error)) {
+		_, err = request.WaitUnmetered(b.env, ctx, rc, func(done func(struct{}, error)) {
 			b.cfg.Groups.Heartbeat(beat, func(err error) { done(struct{}{}, err) })
 		})
 	}

@@ -76,7 +76,7 @@ func (b *Broker) epochEnd(
 	rt *kmsg.OffsetForLeaderEpochRequestTopic, rp *kmsg.OffsetForLeaderEpochRequestTopicPartition,
 	op *kmsg.OffsetForLeaderEpochResponseTopicPartition,
 ) *kerr.Error {
-	at, kerror := b.place(rc, img, rt.Topic, &rt.UnknownTags, rp.Partition)
+	at, kerror := b.locatePartition(rc, img, rt.Topic, &rt.UnknownTags, rp.Partition)
 	if kerror != nil {
 		return kerror
 	}

@@ -148,13 +148,13 @@ func (b *Broker) addLogDirTopic(dir *kmsg.DescribeLogDirsResponseDir, t *metadat
 // troubles lists this node's failed replicas, by topic and cause. Blocked dead-letter records have an
 // entry for each reason.
 func (b *Broker) troubles(img *metadata.Image) (all []adminapi.Trouble) {
-	letters := b.shares.RefusedLetters()
+	dlq := b.shares.RefusedDeadLetters()
 	for _, name := range b.sortedTopics(img) {
 		first := len(all)
 		for _, p := range img.Topics.At(name).Partitions {
 			add := func(cause adminapi.Cause, detail string) {
 				i := first + slices.IndexFunc(all[first:], func(t adminapi.Trouble) bool {
-					return t.Cause == cause && (cause != adminapi.LettersWait || t.Detail == detail)
+					return t.Cause == cause && (cause != adminapi.DeadLettersBlocked || t.Detail == detail)
 				})
 				if i < first {
 					i, all = len(all), append(all, adminapi.Trouble{Cause: cause, Topic: name, Detail: detail})
@@ -167,8 +167,8 @@ func (b *Broker) troubles(img *metadata.Image) (all []adminapi.Trouble) {
 				add(cause, detail)
 				continue
 			}
-			for _, reason := range letters[p.Group] {
-				add(adminapi.LettersWait, reason)
+			for _, reason := range dlq[p.Group] {
+				add(adminapi.DeadLettersBlocked, reason)
 			}
 		}
 	}

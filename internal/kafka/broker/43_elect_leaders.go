@@ -155,7 +155,7 @@ func (b *Broker) elect(ctx context.Context, rc *request.Context, may access.Perm
 	}
 	p := t.Partitions[index]
 	racks := b.configLayers(img).Topic(t.Configs).List(config.LeaderRacks)
-	preferred := img.PreferredLeader(p, racks, func(node int32) bool { return request.Sound(b.env.Cluster, node) })
+	preferred := img.PreferredLeader(p, racks, func(node int32) bool { return request.Healthy(b.env.Cluster, node) })
 	liveLeader := func() int32 {
 		node, _ := b.env.Cluster.Leader(p.Group)
 		if node >= 0 && !b.env.Cluster.Live(node) {
@@ -174,7 +174,7 @@ func (b *Broker) elect(ctx context.Context, rc *request.Context, may access.Perm
 		return request.Coded(kerr.ElectionNotNeeded, "Leader election not needed for topic partition.")
 	case !b.env.Cluster.Live(preferred):
 		return request.Coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("The preferred leader, broker %d, can't be reached.", preferred))
-	case b.env.Cluster.Health().IsSick(preferred):
+	case b.env.Cluster.Health().IsDegraded(preferred):
 		return request.Coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("The preferred leader, broker %d, is degraded: see chronik cluster status.", preferred))
 	case slices.Contains(img.Avoided(), preferred):
 		return request.Coded(kerr.PreferredLeaderNotAvailable,
@@ -184,7 +184,7 @@ func (b *Broker) elect(ctx context.Context, rc *request.Context, may access.Perm
 	}
 	for range transferAttempts {
 		if leader >= 0 {
-			if err := b.handOver(ctx, rc, may, leader, topic, p, preferred); err != nil {
+			if err := b.transferLeadership(ctx, rc, may, leader, topic, p, preferred); err != nil {
 				return err
 			}
 		}
@@ -205,7 +205,7 @@ func (b *Broker) elect(ctx context.Context, rc *request.Context, may access.Perm
 }
 
 // transferLeadership makes the current leader's node begin the transfer.
-func (b *Broker) handOver(ctx context.Context, rc *request.Context, may access.Permit, leader int32, topic string, p *metadata.Partition, to int32) error {
+func (b *Broker) transferLeadership(ctx context.Context, rc *request.Context, may access.Permit, leader int32, topic string, p *metadata.Partition, to int32) error {
 	if leader == b.env.Cluster.NodeID() {
 		if b.cfg.TransferLeadership != nil {
 			b.cfg.TransferLeadership(p.Group, to)

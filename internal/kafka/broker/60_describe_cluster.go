@@ -54,7 +54,7 @@ func handleDescribeCluster(b *Broker, ctx context.Context, rc *request.Context, 
 		adminapi.Put(&resp.UnknownTags, adminapi.ListenerGapsTag, metadata.ListenerGaps(img.Nodes))
 	}
 	b.describeHealth(rc, &req.UnknownTags, &resp.UnknownTags)
-	b.describeLetters(rc, &req.UnknownTags, &resp.UnknownTags)
+	b.describeDeadLetters(rc, &req.UnknownTags, &resp.UnknownTags)
 	if rc.Mode.OneAddress {
 		front := kmsg.NewDescribeClusterResponseBroker()
 		front.NodeID, front.Host, front.Port = frontID(img), rc.Mode.Host, rc.Mode.Port

@@ -80,7 +80,7 @@ func (b *Broker) describeProducers(
 		out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 		return 0
 	}
-	at, kerror := b.place(rc, img, rt.Topic, &rt.UnknownTags, index)
+	at, kerror := b.locatePartition(rc, img, rt.Topic, &rt.UnknownTags, index)
 	switch {
 	case kerror != nil:
 		out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, kerror)
@@ -104,7 +104,7 @@ func (b *Broker) describeProducers(
 
 // describeProducersAt asks the node that leads the partition.
 func (b *Broker) describeProducersAt(
-	ctx context.Context, rc *request.Context, may access.Permit, at *place,
+	ctx context.Context, rc *request.Context, may access.Permit, at *partitionTarget,
 	out *kmsg.DescribeProducersResponseTopicPartition,
 ) {
 	req := kmsg.NewPtrDescribeProducersRequest()

@@ -61,7 +61,7 @@ func handleConsumerGroupHeartbeat(b *Broker, ctx context.Context, rc *request.Co
 			}
 		}
 		hb.Owned = consumer.NewAssignment(owned)
-		answer, err = request.WaitAtRest(b.env, ctx, rc, func(done func(group.ConsumerAnswer, error)) { b.cfg.Groups.ConsumerHeartbeat(hb, done) })
+		answer, err = request.WaitUnmetered(b.env, ctx, rc, func(done func(group.ConsumerAnswer, error)) { b.cfg.Groups.ConsumerHeartbeat(hb, done) })
 	}
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	resp.ErrorCode, resp.ErrorMessage = b.groupRefusal(rc, err)

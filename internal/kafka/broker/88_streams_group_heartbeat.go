@@ -90,7 +90,7 @@ func (b *Broker) streamsHeartbeat(
 	}
 	if err == nil && len(a.Create) > 0 {
 		if err := b.createStreamsTopics(ctx, rc, a.Create); err != nil {
-			b.env.Complain("the internal topics of a streams group were not created", "group", request.ShortName(req.Group), "error", err)
+			b.env.WarnRateLimited("the internal topics of a streams group were not created", "group", request.ShortName(req.Group), "error", err)
 			i := slices.IndexFunc(a.Status, func(s streams.Status) bool { return s.StatusCode == streams.StatusMissingInternal })
 			a.Status[i].StatusDetail += fmt.Sprintf(" They were not created: %.500s", err)
 		} else {

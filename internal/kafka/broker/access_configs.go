@@ -89,7 +89,7 @@ func (b *Broker) checkLockOut(rc *request.Context, img *metadata.Image, a altera
 		return nil
 	}
 	if p := rc.Policy; p != nil && !p.Trial && !p.Super[rc.Who.Principal] {
-		return superOnly{b.refuseToGovern(rc, auth.AlterConfigs, "Only a super user may change the super users, and whether ACLs apply.")}
+		return superOnly{b.denyByRule(rc, auth.AlterConfigs, "Only a super user may change the super users, and whether ACLs apply.")}
 	}
 	if s, err := b.accessAfter(img, a); err != nil {
 		return err

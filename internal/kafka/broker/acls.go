@@ -38,7 +38,7 @@ func (b *Broker) mayChangeACLs(rc *request.Context) error {
 }
 
 // denyByRule logs and returns a denial that comes from a built-in rule instead of an ACL.
-func (b *Broker) refuseToGovern(rc *request.Context, op auth.Operation, rule string) error {
+func (b *Broker) denyByRule(rc *request.Context, op auth.Operation, rule string) error {
 	b.cfg.Audit.Refused(auth.Attempt{
 		Principal: rc.Who.Principal, Host: rc.Who.Host, Operation: op.String(), Resource: auth.Cluster.String(),
 		Name: auth.ClusterName,
@@ -67,7 +67,7 @@ func (b *Broker) mayChangeUsers(ctx context.Context, rc *request.Context) func(u
 	}
 	return func(user string) error {
 		if p.Super[auth.User(user)] || super[auth.User(user)] {
-			return superOnly{b.refuseToGovern(rc, auth.Alter, "Only a super user may change the credentials of a super user.")}
+			return superOnly{b.denyByRule(rc, auth.Alter, "Only a super user may change the credentials of a super user.")}
 		}
 		return silent
 	}

@@ -55,7 +55,7 @@ func (b *Broker) topicsReady(ctx context.Context, index uint64, topics []string)
 	topic, part := 0, 0
 	err = b.env.Cluster.Await(ctx, func() bool {
 		img := b.env.Cluster.Image()
-		if !b.imagesAt(img, index, request.Sound) {
+		if !b.imagesAt(img, index, request.Healthy) {
 			return false
 		}
 		for ; topic < len(topics); topic, part = topic+1, 0 {
@@ -87,7 +87,7 @@ func (b *Broker) imagesAt(img *metadata.Image, index uint64, counts func(request
 
 // awaitImages waits until the images of all healthy nodes have reached index, or until ctx ends.
 func (b *Broker) awaitImages(ctx context.Context, index uint64) {
-	b.awaitImagesOf(ctx, index, request.Sound)
+	b.awaitImagesOf(ctx, index, request.Healthy)
 }
 
 // awaitPermissions is awaitImages for an authorization change. It waits for degraded nodes too, because

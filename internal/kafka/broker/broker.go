@@ -187,7 +187,7 @@ func New(cfg Config) (*Broker, error) {
 	b.guard = access.New(access.Config{
 		Clock: cfg.Clock, Logger: cfg.Logger, Audit: cfg.Audit, Image: b.image, ConfigLayers: b.configLayers,
 		Tokens: cfg.Tokens, Confirm: cfg.Confirm, PermissionAge: cfg.PermissionAge, Draining: b.draining.ch,
-		Shunned: func() bool { return b.env.Cluster.Health().Shunned() },
+		Degraded: func() bool { return b.env.Cluster.Health().Unhealthy() },
 	})
 	var err error
 	b.env, err = request.NewEnv(request.Config{

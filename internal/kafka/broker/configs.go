@@ -125,7 +125,7 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *request.Context, changes 
 		if errs[i] = b.checkLockOut(rc, img, a); errs[i] != nil {
 			continue
 		}
-		if errs[i] = b.checkStrangers(ctx, img, a); errs[i] != nil {
+		if errs[i] = b.checkPeerAuthentication(ctx, img, a); errs[i] != nil {
 			continue
 		}
 		director, err := b.checkDirector(ctx, rc, img, a)

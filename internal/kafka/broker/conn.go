@@ -32,7 +32,7 @@ type conn struct {
 	socket   auth.Socket // may be nil
 	session  *access.Session
 	produce  *produce.Conn
-	standing standing
+	eviction evictionState
 }
 
 // The function types that server.Login, server.Begin and server.Finish describe.
@@ -52,7 +52,7 @@ func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFu
 	if a, ok := client.Local.(*net.TCPAddr); ok && c.mode.OneAddress && c.mode.Port == 0 {
 		c.mode.Port = int32(a.Port)
 	}
-	c.standing.opened = b.env.Clock.Now()
+	c.eviction.opened = b.env.Clock.Now()
 	c.session = b.guard.Connect(client)
 	// The HTTP servers log authentications for the private listeners.
 	if client.Certificate != "" && !c.mode.Private() {
@@ -128,12 +128,12 @@ func notServed(key, version int16, rest []byte) error {
 	if key < 0 || key >= keyLimit || apis[key] == nil {
 		return fmt.Errorf("%w: client %q asks for %s (API key %d), which this server does not have", errRequest, client, request.APIName(key), key)
 	}
-	a, remedy := apis[key], "update the client's library"
+	a, suggestion := apis[key], "update the client's library"
 	if version > a.max {
-		remedy = "let the client ask the server for its versions, or set the version of its broker to 4.4"
+		suggestion = "let the client ask the server for its versions, or set the version of its broker to 4.4"
 	}
 	return fmt.Errorf("%w: client %q asks for version %d of %s (API key %d), and this server has versions %d to %d: %s",
-		errRequest, client, version, request.APIName(key), key, a.min, a.max, remedy)
+		errRequest, client, version, request.APIName(key), key, a.min, a.max, suggestion)
 }
 
 // call is one request, from its first stage to its answer.
@@ -184,13 +184,13 @@ func (c *call) finish(ctx context.Context) ([]payload.Part, func(), error) {
 		if apis[rc.Key].administers() && rc.Abandoned() {
 			err = errAbandoned
 		} else {
-			resp, err = c.handleUnlessShunned(ctx)
+			resp, err = c.handleOrEvict(ctx)
 		}
 	}
 	if err == nil && rc.Unanswered() {
 		err = errStopping
 	}
-	if err == nil && c.conn.withholds(rc, resp) {
+	if err == nil && c.conn.closesInstead(rc, resp) {
 		if held, ok := resp.(request.HeldResponse); ok {
 			held.Release()
 		}

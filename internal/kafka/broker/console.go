@@ -23,7 +23,7 @@ import (
 
 // localAPIs are the APIs that this node answers from its own state on behalf of a node of an older
 // release. All others are about partitions, groups and transactions.
-var nodesOwn = []kmsg.Key{kmsg.Metadata, kmsg.FindCoordinator, kmsg.DescribeCluster, kmsg.DescribeTopicPartitions, kmsg.DescribeConfigs, kmsg.DescribeQuorum}
+var localAPIs = []kmsg.Key{kmsg.Metadata, kmsg.FindCoordinator, kmsg.DescribeCluster, kmsg.DescribeTopicPartitions, kmsg.DescribeConfigs, kmsg.DescribeQuorum}
 
 // listenerMode returns the mode of a listener.
 func (b *Broker) listenerMode(name string) request.ListenerConfig {
@@ -45,7 +45,7 @@ func (b *Broker) AnswerConsole(ctx context.Context, node int32, as auth.Connecti
 		return nil, err
 	}
 	if b.env.Forwarder.PeerVersion(node) < transport.ConsoleVersion {
-		if len(frame) > 1 && !slices.Contains(nodesOwn, kmsg.Key(binary.BigEndian.Uint16(frame))) {
+		if len(frame) > 1 && !slices.Contains(localAPIs, kmsg.Key(binary.BigEndian.Uint16(frame))) {
 			as.Listener = request.OlderListener
 		}
 		return b.answerConsole(ctx, as, frame)

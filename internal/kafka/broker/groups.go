@@ -166,7 +166,7 @@ func (b *Broker) ensureInternalTopic(ctx context.Context, name string, how Inter
 	}
 	partitions, replicas, configs, ok := how()
 	if !ok {
-		b.env.Complain("clients have no coordinator, because the cluster has too few nodes for the replicas "+
+		b.env.WarnRateLimited("clients have no coordinator, because the cluster has too few nodes for the replicas "+
 			"of its topic: start the others", "topic", name, "replicas", replicas)
 		return request.Coded(kerr.CoordinatorNotAvailable, "the cluster has too few nodes for the replicas of "+name+": start the others")
 	}
@@ -206,7 +206,7 @@ func (b *Broker) requireVersion(ctx context.Context, version uint32, feature str
 	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.env.RequestTimeout)
 	defer cancel()
 	if err := b.cfg.RequireVersion(ctx, version); err != nil {
-		b.env.Complain("clients are waiting for a feature that all nodes must support", "feature", feature, "error", err)
+		b.env.WarnRateLimited("clients are waiting for a feature that all nodes must support", "feature", feature, "error", err)
 		return request.Coded(kerr.CoordinatorNotAvailable, feature+" can't be used yet: "+err.Error())
 	}
 	return nil

@@ -74,7 +74,7 @@ func listOf[T any](
 		return size
 	})
 	if err != nil {
-		b.env.Complain("not enough memory to list groups or transactions; the client is told to retry", "error", err)
+		b.env.WarnRateLimited("not enough memory to list groups or transactions; the client is told to retry", "error", err)
 		return nil, fmt.Errorf("%w: %v", coord.ErrNotAvailable, err)
 	}
 	if err := cmp.Or(errs...); err != nil {

@@ -25,7 +25,7 @@ func (b *Broker) refusedTransactionalID(rc *request.Context, id string, err erro
 	if k := request.ErrorOf(err); k.Retriable || k == kerr.TransactionalIDAuthorizationFailed {
 		return
 	}
-	b.env.Complain("a transactional id is refused", "id", request.ShortName(id), "client", request.ShortName(rc.Client()), "host", rc.Host(), "error", err)
+	b.env.WarnRateLimited("a transactional id is refused", "id", request.ShortName(id), "client", request.ShortName(rc.Client()), "host", rc.Host(), "error", err)
 }
 
 // changedTopics logs a client's change of topics, in one line.

@@ -45,7 +45,7 @@ func (b *Broker) awaitLeaders(ctx context.Context, rc *request.Context, topics [
 	if rc.Mode.OneAddress {
 		return // clients see this node as the leader
 	}
-	if b.sendsOn(rc) {
+	if b.redirectsClient(rc) {
 		return // this node may never hear of them
 	}
 	img := b.env.Cluster.Image()

@@ -60,7 +60,7 @@ func (b *Broker) nodeNamed(rc *request.Context, img *metadata.Image, broker stri
 // frontNode in proxy mode. answer is nil if this node must answer.
 func (b *Broker) fromFront(ctx context.Context, rc *request.Context, may access.Permit, req kmsg.Request) (answer kmsg.Response, err error) {
 	front := b.frontNode(b.env.Cluster.Image())
-	if !rc.Mode.OneAddress || rc.FromPeer || front == b.env.Cluster.NodeID() || !request.Sound(b.env.Cluster, front) {
+	if !rc.Mode.OneAddress || rc.FromPeer || front == b.env.Cluster.NodeID() || !request.Healthy(b.env.Cluster, front) {
 		return nil, nil
 	}
 	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.env.RequestTimeout)
@@ -78,7 +78,7 @@ func (b *Broker) fromFront(ctx context.Context, rc *request.Context, may access.
 
 // partitionTarget is a requested partition and where to serve it: from the replica local or, if that is
 // nil, from another node.
-type place struct {
+type partitionTarget struct {
 	topic *metadata.Topic
 	local request.Partition
 	node  int32
@@ -86,7 +86,7 @@ type place struct {
 
 // locatePartition finds a partition that a request names by its topic's name. tags are the tagged
 // fields of the topic in the request.
-func (b *Broker) place(rc *request.Context, img *metadata.Image, topic string, tags *kmsg.Tags, index int32) (at place, kerror *kerr.Error) {
+func (b *Broker) locatePartition(rc *request.Context, img *metadata.Image, topic string, tags *kmsg.Tags, index int32) (at partitionTarget, kerror *kerr.Error) {
 	if at.topic, kerror = topicAsked(rc, img, topic, tags); kerror != nil {
 		return at, kerror
 	}

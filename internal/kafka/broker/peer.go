@@ -90,7 +90,7 @@ func (b *Broker) HandleCall(ctx context.Context, from int32, method uint16, body
 // the asking node tells it to retry.
 func (b *Broker) refuseCall(ctx context.Context, from int32, err error) error {
 	if ctx.Err() == nil {
-		b.env.Complain("a request forwarded by another node failed; the client is told to retry", "node", from, "error", err)
+		b.env.WarnRateLimited("a request forwarded by another node failed; the client is told to retry", "node", from, "error", err)
 	}
 	return err
 }

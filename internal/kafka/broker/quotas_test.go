@@ -197,7 +197,7 @@ func TestWaitsAreNotCountedAsWork(t *testing.T) {
 	}
 	answered := make(chan error)
 	go func() {
-		_, err := request.WaitAtRest(b.env, t.Context(), rc, func(done func(int, error)) { clk.AfterFunc(20*time.Second, func() { done(1, nil) }) })
+		_, err := request.WaitUnmetered(b.env, t.Context(), rc, func(done func(int, error)) { clk.AfterFunc(20*time.Second, func() { done(1, nil) }) })
 		rc.Quota.Work(began)
 		rc.Quota.SpendTime()
 		answered <- err

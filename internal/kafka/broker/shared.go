@@ -92,7 +92,7 @@ func (b *Broker) adminController(img *metadata.Image, rc *request.Context) int32
 	if mode.OneAddress {
 		return frontID(img)
 	}
-	if node, ok := b.standIn(img, rc); ok {
+	if node, ok := b.substituteController(img, rc); ok {
 		return node
 	}
 	leader, _ := b.env.Cluster.Leader(metadata.MetadataGroup)

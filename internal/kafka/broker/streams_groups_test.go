@@ -24,10 +24,10 @@ func TestInternalTopicsNeedCreateThroughEveryNode(t *testing.T) {
 	f := newGroupFleet(t, 3)
 	f.topic("in", 1, 2)
 	f.loadGroups(t)
-	doors := f.openDoors(t)
+	listenerConns := f.connectToListeners(t)
 	f.set(config.AuthorizerMode, config.AuthorizerEnforce)
 	needs := []need{{auth.Read, auth.Group}, {auth.Describe, auth.Topic}, {auth.Create, auth.Topic}}
-	for i, d := range doors {
+	for i, d := range listenerConns {
 		name := fmt.Sprint("changelog-", i)
 		for _, granted := range []int{2, 3} {
 			f.grant(auth.Wildcard, needs[:granted])

@@ -15,12 +15,12 @@ func TestInternalTopicsCountAgainstTheQuotaThroughEveryNode(t *testing.T) {
 	f := newGroupFleet(t, 3)
 	f.topic("in", 1, 2)
 	f.loadGroups(t)
-	doors := f.openDoors(t)
+	listenerConns := f.connectToListeners(t)
 	f.editImage(func(img *metadata.Image) {
 		img.Quotas = img.Quotas.With(quota.Change{Entity: quota.Entity{Client: quota.Default}, Kind: quota.MutationRate, Value: 0.01})
 	})
 	created := 0
-	for i, d := range doors {
+	for i, d := range listenerConns {
 		if d.mode != "PLAINTEXT at one address" {
 			continue
 		}

@@ -147,7 +147,7 @@ func (c *adminCluster) Leader(raftGroup uint64) (int32, int32) {
 
 func (c *adminCluster) Lags(uint64, int32) bool { return false }
 
-func (c *adminCluster) Health() *health.Status { return allSound }
+func (c *adminCluster) Health() *health.Status { return allHealthy }
 func (c *adminCluster) LeadsAny(int32) bool    { return true }
 func (c *adminCluster) Live(node int32) bool {
 	c.mu.Lock()

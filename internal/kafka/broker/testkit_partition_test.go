@@ -65,7 +65,7 @@ func (p *fakePart) ProduceIn(_ uint64, b []byte, done func(partition.ProduceResu
 func (p *fakePart) ProduceTransactional(_ uint64, _ partition.Transaction, b []byte, done func(partition.ProduceResult)) {
 	p.Produce(b, done)
 }
-func (p *fakePart) ProduceJudged(_ uint64, _ *partition.Transaction, _ partition.Verdict, b []byte, done func(partition.ProduceResult)) {
+func (p *fakePart) ProduceValidated(_ uint64, _ *partition.Transaction, _ partition.ValidationResult, b []byte, done func(partition.ProduceResult)) {
 	p.Produce(b, done)
 }
 func (p *fakePart) Barrier(done func(error)) { done(nil) }

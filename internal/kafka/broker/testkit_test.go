@@ -232,9 +232,9 @@ func (f *fleet) lead(p *partData, node, epoch int32) {
 
 func (n *fleetNode) NodeID() int32 { return n.id }
 
-var allSound = &health.Status{}
+var allHealthy = &health.Status{}
 
-func (n *fleetNode) Health() *health.Status { return cmp.Or(n.health.Load(), allSound) }
+func (n *fleetNode) Health() *health.Status { return cmp.Or(n.health.Load(), allHealthy) }
 
 func (n *fleetNode) LeadsAny(node int32) bool {
 	n.f.mu.Lock()

@@ -99,7 +99,7 @@ func (b *Broker) joinTransaction(req partition.JoinRequest) (int64, error) {
 		default:
 			return 0, err
 		}
-		if b.env.Cluster.Health().Shunned() && !b.leadsJoining(&req) {
+		if b.env.Cluster.Health().Unhealthy() && !b.leadsJoining(&req) {
 			return 0, multiraft.ErrNotLeader // The next leader reaches the coordinator sooner.
 		}
 		if clock.Sleep(ctx, b.env.Clock, joinPause) != nil {

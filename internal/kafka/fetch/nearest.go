@@ -132,7 +132,7 @@ func (e *Engine) nearReplica(img *metadata.Image, r *fetchRead, mode request.Lis
 	near := slices.DeleteFunc(p.Nodes(), func(id int32) bool {
 		n := img.Nodes[id]
 		_, reachable := mode.Endpoint(n)
-		return !reachable || n.Rack != rack || !request.Sound(e.env.Cluster, id) || slices.Contains(adding, id) || slices.Contains(removing, id) ||
+		return !reachable || n.Rack != rack || !request.Healthy(e.env.Cluster, id) || slices.Contains(adding, id) || slices.Contains(removing, id) ||
 			e.refusals.has(refusalKey{id, r.raftGroup}, now)
 	})
 	if len(near) == 0 {
@@ -170,11 +170,11 @@ func (op *fetchOp) askReadable(ctx context.Context, node int32, reads []int) {
 // franz-go and librdkafka ignore the error of an answer that names a replica, and do not ask for
 // metadata. So redirectToLeader never returns this node, and requires the client to name the leader's
 // epoch.
-func (op *fetchOp) wayBack(r *fetchRead) int32 {
+func (op *fetchOp) redirectToLeader(r *fetchRead) int32 {
 	if !op.nearby {
 		return -1
 	}
-	damaged := r.err == kerr.KafkaStorageError && r.local != nil && !sound(r.local)
+	damaged := r.err == kerr.KafkaStorageError && r.local != nil && !canServe(r.local)
 	if r.err != kerr.NotLeaderForPartition && !damaged {
 		return -1
 	}
@@ -208,14 +208,14 @@ func (e *Engine) AnswerReadable(ctx context.Context, body []byte) ([]byte, error
 		if !ok || !keepsUp(e.env.Cluster, want.RaftGroup) {
 			continue
 		}
-		for !late && sound(p) && p.HighWatermark() < want.HighWatermark { // A closing replica ends each wait at once, and fails canServe.
+		for !late && canServe(p) && p.HighWatermark() < want.HighWatermark { // A closing replica ends each wait at once, and fails canServe.
 			poll.Wait(p, want.HighWatermark-1, false)
 			late = clock.Select(e.env.Clock, poll.C(), expired, ctx.Done()) != 0
 		}
 		if p.HighWatermark() < want.HighWatermark {
 			continue
 		}
-		if start := p.LogStart(); sound(p) {
+		if start := p.LogStart(); canServe(p) {
 			starts[i] = start
 		}
 	}
@@ -224,7 +224,7 @@ func (e *Engine) AnswerReadable(ctx context.Context, body []byte) ([]byte, error
 
 // canServe says whether a replica can serve consumers as a follower: it is not corrupt, and knows a
 // leader. The check reads no records.
-func sound(p request.Partition) bool {
+func canServe(p request.Partition) bool {
 	_, err := p.Fetch(partition.FetchRequest{Offset: max(p.HighWatermark(), p.LogStart()), CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Follower: true})
 	return err == nil
 }
@@ -234,7 +234,7 @@ func sound(p request.Partition) bool {
 func (e *Engine) serves(p *metadata.Partition, local request.Partition, offset int64) bool {
 	self := e.env.Cluster.NodeID()
 	adding, _ := p.Moves()
-	if !sound(local) { // This comes first, because it also tells the replica that it has a reader.
+	if !canServe(local) { // This comes first, because it also tells the replica that it has a reader.
 		return false
 	}
 	return offset >= local.LogStart() && offset <= local.HighWatermark() && !slices.Contains(adding, self) && keepsUp(e.env.Cluster, p.Group)
@@ -251,5 +251,5 @@ func keepsUp(cluster request.Cluster, raftGroup uint64) bool {
 
 // fallsBehind says whether this node's replica, a follower, lacks records or will soon.
 func fallsBehind(cluster request.Cluster, raftGroup uint64) bool {
-	return cluster.Lags(raftGroup, cluster.NodeID()) || cluster.Health().Shunned()
+	return cluster.Lags(raftGroup, cluster.NodeID()) || cluster.Health().Unhealthy()
 }

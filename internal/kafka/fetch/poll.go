@@ -156,7 +156,7 @@ func (op *fetchOp) awaited(r *fetchRead) int64 {
 }
 
 // classifyRead decides how the last read affects the wait, by the rules at the top of this file.
-func (op *fetchOp) judge() {
+func (op *fetchOp) classifyRead() {
 	op.urgent, op.repeats = false, false
 	anyExists := false // some partition exists, and can be waited for
 	newlyGone := false // some partition does not exist, and the client has not been told

@@ -208,7 +208,7 @@ func (op *fetchOp) readExcept(ctx context.Context, skip func(*fetchRead) bool) {
 		op.bytes += r.size()
 	}
 	op.rc.Quota.Work(began)
-	op.judge()
+	op.classifyRead()
 }
 
 // reserve waits for memory, sets maxBytes or starved, and returns the bytes to release. A fetch
@@ -257,7 +257,7 @@ func (op *fetchOp) readLocal(r *fetchRead) {
 		req.Buf = (*r.buf)[:0]
 	}
 	res, err := r.local.Fetch(req)
-	if coming, ok := errors.AsType[*objformat.Coming](err); ok {
+	if coming, ok := errors.AsType[*objformat.Pending](err); ok {
 		if op.downloaded == nil {
 			op.downloaded = make(chan struct{}, 1)
 		}

@@ -267,7 +267,7 @@ func (op *fetchOp) fill(out *kmsg.FetchResponseTopicPartition, r *fetchRead, nod
 		if op.rc.Version >= 16 && nodes.Add(r.leader.Node) {
 			out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = r.leader.Node, r.leader.Epoch
 		}
-		out.PreferredReadReplica = op.wayBack(r)
+		out.PreferredReadReplica = op.redirectToLeader(r)
 		return
 	}
 	out.HighWatermark, out.LastStableOffset, out.LogStartOffset = r.res.HighWatermark, r.res.LastStable, r.res.LogStart

@@ -43,10 +43,10 @@ type produceCall struct {
 // produceSlot is one batch.
 type produceSlot struct {
 	topic       *metadata.Topic
-	part        *metadata.Partition // nil if the batch was refused before it got to a partition
-	records     []byte              // nil once it need not be sent again
-	header      [headerBytes]byte   // as the client sent it: a partition that takes a batch changes its header
-	verdict     *partition.Verdict  // nil unless the topic has schema validation enabled
+	part        *metadata.Partition         // nil if the batch was refused before it got to a partition
+	records     []byte                      // nil once it need not be sent again
+	header      [headerBytes]byte           // as the client sent it: a partition that takes a batch changes its header
+	validation  *partition.ValidationResult // nil unless the topic has schema validation enabled
 	sequence    proxy.Sequence
 	to          proxy.Leader // where it was sent last
 	incarnation uint32
@@ -92,10 +92,10 @@ func (c *Conn) Start(ctx context.Context, rc *request.Context, req *kmsg.Produce
 	var outdated bool
 	if call.img, outdated = e.env.ImageWith(ctx, rc, call.hasTopics); call.mayOvertake(outdated) {
 		// An error of the first stage would drop the answers to earlier requests.
-		return func(context.Context) (kmsg.Response, error) { return nil, errUnheard }
+		return func(context.Context) (kmsg.Response, error) { return nil, errMayReorder }
 	}
-	if call.dismissed() {
-		return func(context.Context) (kmsg.Response, error) { return nil, errDismissed }
+	if call.evicted() {
+		return func(context.Context) (kmsg.Response, error) { return nil, errEvicted }
 	}
 	if n == 0 {
 		close(call.done)
@@ -157,7 +157,7 @@ func (c *produceCall) enqueue(ctx context.Context, i int, rt *kmsg.ProduceReques
 	s := &c.slots[i]
 	s.topic, s.part, s.records, s.sequence = t, p, records, proxy.SequenceOf(records)
 	copy(s.header[:], records)
-	ok := c.takeTurn(ctx, i)
+	ok := c.enterRoute(ctx, i)
 	blocked := c.routes().Blocked(p.Group, s.sequence, func(q proxy.Sequence) bool { return c.e.written(p.Group, q) })
 	switch {
 	case blocked != "":
@@ -166,7 +166,7 @@ func (c *produceCall) enqueue(ctx context.Context, i int, rt *kmsg.ProduceReques
 		c.complete(i, c.notLeader(p, "an earlier batch on this connection failed or went to another leader"))
 	case c.redirects(s):
 		c.complete(i, final(c.notLeader(p, fmt.Sprintf("node %d leads the partition", s.to.Node))))
-	case c.judge(ctx, i):
+	case c.validateSchemas(ctx, i):
 		c.send(ctx, i, false)
 	}
 }

@@ -98,11 +98,11 @@ type Conn struct {
 	engine         *Engine
 	id             uint64
 	routes         proxy.Routes
-	unheard        unheard     // the batches without a route
-	produced       bool        // a request was begun, so further ones wait for a quota before they are read
-	unacknowledged atomic.Bool // a request had acks=0
+	unknownParts   unknownPartitions // the batches without a route
+	produced       bool              // a request was begun, so further ones wait for a quota before they are read
+	unacknowledged atomic.Bool       // a request had acks=0
 	opened         time.Time
-	dismissed      bool // no further batch is taken (evict.go)
+	evicted        bool // no further batch is taken (evict.go)
 }
 
 // Connect returns the state of a new connection.

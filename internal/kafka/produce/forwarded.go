@@ -45,7 +45,7 @@ func (e *Engine) produceForwarded(f *proxy.Batch, followsFailure bool, done func
 		notLeader(fmt.Sprintf("the batch was forwarded to the leader of epoch %d, which does not lead any more", f.Epoch))
 		return
 	}
-	produceLocal(p, f.Epoch, f.Transaction, f.Verdict, f.Records, func(r partition.ProduceResult) {
+	produceLocal(p, f.Epoch, f.Transaction, f.Validation, f.Records, func(r partition.ProduceResult) {
 		done(e.outcomeOf(r, img, request.ListenerConfig{}, f.RaftGroup))
 	})
 }

@@ -20,12 +20,12 @@ type Schemas interface {
 // It waits for the registry if the batch names a schema that this node does not know. The connection is
 // not read during that time, so its batches stay in order. It returns false if it has failed the batch
 // because the registry did not respond.
-func (c *produceCall) judge(ctx context.Context, i int) bool {
+func (c *produceCall) validateSchemas(ctx context.Context, i int) bool {
 	s := &c.slots[i]
 	if !guard.Applies(s.topic) {
 		return true
 	}
-	verdict, err := guard.Check(s.topic, s.records, func(claims []guard.Claim) ([]guard.Claim, error) {
+	validation, err := guard.Check(s.topic, s.records, func(claims []guard.Claim) ([]guard.Claim, error) {
 		defer c.rc.Quota.Rest(c.rc.Quota.Begin())
 		return c.e.cfg.Schemas.Deny(ctx, claims, c.remaining())
 	})
@@ -36,6 +36,6 @@ func (c *produceCall) judge(ctx context.Context, i int) bool {
 		c.complete(i, o)
 		return false
 	}
-	s.verdict = verdict
+	s.validation = validation
 	return true
 }

@@ -110,5 +110,5 @@ func (c *produceCall) mayResend(s *produceSlot) bool {
 // refused batch there by itself.
 func (c *produceCall) retriesElsewhere() bool {
 	cluster := c.e.env.Cluster
-	return c.req.Acks != 0 && cluster.Health().Stranded(cluster.NodeID())
+	return c.req.Acks != 0 && cluster.Health().NetworkImpaired(cluster.NodeID())
 }

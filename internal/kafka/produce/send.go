@@ -25,7 +25,7 @@ func (c *produceCall) redirects(s *produceSlot) bool {
 	if !ledElsewhere || c.rc.Mode.OneAddress || c.req.Acks == 0 {
 		return false
 	}
-	old := c.e.env.LeaderChanges.Old(s.part.Group, s.to.Epoch) || c.e.env.Cluster.Health().Shunned() ||
+	old := c.e.env.LeaderChanges.Old(s.part.Group, s.to.Epoch) || c.e.env.Cluster.Health().Unhealthy() ||
 		c.e.env.Cluster.Lags(s.part.Group, c.e.env.Cluster.NodeID())
 	if s.sequence.Producer >= 0 {
 		return old
@@ -35,7 +35,7 @@ func (c *produceCall) redirects(s *produceSlot) bool {
 
 // enterRoute puts a batch on its route, to the current leader. It returns false if the batch must fail,
 // because one before it failed for good, or is not settled and can't be waited for.
-func (c *produceCall) takeTurn(ctx context.Context, i int) bool {
+func (c *produceCall) enterRoute(ctx context.Context, i int) bool {
 	s, clk := &c.slots[i], c.e.env.Clock
 	raftGroup := s.part.Group
 	for {
@@ -99,7 +99,7 @@ func (c *produceCall) send(ctx context.Context, i int, again bool) {
 	began := e.env.Clock.Now()
 	unsealed, routes, img, mode, incarnation := c.unsealed, c.routes(), c.img, c.rc.Mode, s.incarnation
 	if local != nil {
-		produceLocal(local, s.to.Epoch, transaction, s.verdict, s.records, func(r partition.ProduceResult) {
+		produceLocal(local, s.to.Epoch, transaction, s.validation, s.records, func(r partition.ProduceResult) {
 			o := e.outcomeOf(r, img, mode, raftGroup)
 			if o.BreaksRoute { // before the next batch gets the capacity
 				routes.Break(raftGroup, incarnation, !o.Resendable())
@@ -121,7 +121,7 @@ func (c *produceCall) send(ctx context.Context, i int, again bool) {
 	e.metrics.forwarded.Inc()
 	batch := &proxy.Batch{
 		RaftGroup: raftGroup, Epoch: s.to.Epoch, Conn: c.conn.id, Incarnation: s.incarnation,
-		Transaction: transaction, Verdict: s.verdict, Records: s.records,
+		Transaction: transaction, Validation: s.validation, Records: s.records,
 	}
 	routes.Forward(e.env.Forwarder, s.to.Node, batch, func(o proxy.Outcome) {
 		took := e.env.Clock.Now().Sub(began)
@@ -139,9 +139,9 @@ func (c *produceCall) send(ctx context.Context, i int, again bool) {
 
 // produceLocal gives a batch to a partition of this node, only in one term of its Raft group, because
 // another replica may have led between two terms of this node.
-func produceLocal(p request.Partition, epoch int32, t *partition.Transaction, v *partition.Verdict, records []byte, done func(partition.ProduceResult)) {
+func produceLocal(p request.Partition, epoch int32, t *partition.Transaction, v *partition.ValidationResult, records []byte, done func(partition.ProduceResult)) {
 	if v != nil {
-		p.ProduceJudged(uint64(uint32(epoch)), t, *v, records, done)
+		p.ProduceValidated(uint64(uint32(epoch)), t, *v, records, done)
 		return
 	}
 	if t != nil {

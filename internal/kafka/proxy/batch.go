@@ -23,8 +23,8 @@ type Batch struct {
 	// Transaction is nil for a plain batch.
 	Transaction *partition.Transaction
 	// Validation is the schema validation result, and may be nil. Only its record errors are sent.
-	Verdict *partition.Verdict
-	Records []byte
+	Validation *partition.ValidationResult
+	Records    []byte
 }
 
 const batchHeader = 1 + 8 + 4 + 8 + 4
@@ -49,8 +49,8 @@ func (f *Batch) encode() []byte {
 		size, kind = size+3+len(f.Transaction.ID), transactional
 	}
 	b := make([]byte, 0, size)
-	if f.Verdict != nil && len(f.Verdict.Faults) > 0 {
-		b = appendRecordErrors(append(b, faulty), f.Verdict.Faults)
+	if f.Validation != nil && len(f.Validation.Faults) > 0 {
+		b = appendRecordErrors(append(b, faulty), f.Validation.Faults)
 	}
 	b = append(b, kind)
 	b = binary.BigEndian.AppendUint64(b, f.RaftGroup)
@@ -69,8 +69,8 @@ func (f *Batch) encode() []byte {
 
 func decodeBatch(b []byte) (f Batch, err error) {
 	if len(b) > 0 && b[0] == faulty {
-		f.Verdict = new(partition.Verdict)
-		if f.Verdict.Faults, b, err = takeRecordErrors(b[1:]); err != nil || len(f.Verdict.Faults) == 0 {
+		f.Validation = new(partition.ValidationResult)
+		if f.Validation.Faults, b, err = takeRecordErrors(b[1:]); err != nil || len(f.Validation.Faults) == 0 {
 			return f, errMalformed
 		}
 	}

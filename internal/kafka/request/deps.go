@@ -44,7 +44,7 @@ type Partition interface {
 	ProduceTransactional(term uint64, t partition.Transaction, records []byte, done func(partition.ProduceResult))
 	// ProduceValidated is ProduceIn or ProduceTransactional for a batch with a schema validation result. t is
 	// nil for a non-transactional batch.
-	ProduceJudged(term uint64, t *partition.Transaction, v partition.Verdict, records []byte, done func(partition.ProduceResult))
+	ProduceValidated(term uint64, t *partition.Transaction, v partition.ValidationResult, records []byte, done func(partition.ProduceResult))
 	// EndTransaction ends a producer's transaction. done is called once, from any goroutine, and
 	// must not block.
 	EndTransaction(term uint64, e partition.Ending, done func(offset int64, err error))

@@ -52,8 +52,8 @@ type Env struct {
 	// consumer groups, mostly joins, and fetches, with one long poll at each node.
 	GroupCalls, Polls CallLimit
 
-	errors     *prometheus.CounterVec
-	complaints complaints
+	errors   *prometheus.CounterVec
+	warnings warningLimiter
 }
 
 // NewEnv returns an Env, and registers its metrics.

@@ -122,7 +122,7 @@ var codes = []struct {
 	{share.ErrNotLocked, kerr.InvalidRecordState},
 	{share.ErrMalformed, kerr.InvalidRequest},
 	{share.ErrFull, kerr.PolicyViolation},
-	{share.ErrOvertaken, kerr.CoordinatorNotAvailable},
+	{share.ErrSuperseded, kerr.CoordinatorNotAvailable},
 
 	{streams.ErrInvalidTopology, kerr.StreamsInvalidTopology},
 	{streams.ErrOffsetsWanted, kerr.CoordinatorLoadInProgress},

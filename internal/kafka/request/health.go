@@ -17,24 +17,24 @@ type Health interface {
 
 // Healthy reports whether a node is reachable and not degraded. A request waits only for healthy nodes,
 // unless another node leads the partition that it needs.
-func Sound(c Cluster, node int32) bool { return c.Live(node) && !c.Health().IsSick(node) }
+func Healthy(c Cluster, node int32) bool { return c.Live(node) && !c.Health().IsDegraded(node) }
 
 // evictionGrace is how long a node that can't forward keeps a new connection in proxy mode.
-const briefStay = 3 * time.Second
+const evictionGrace = 3 * time.Second
 
 // ShouldEvict reports whether to close a client's connection, because this node has become degraded or
 // network-partitioned since it was opened. If a load balancer sends the client back here, the new
 // connection is served, unless this node can't reach all leaders.
-func (e *Env) Outstayed(opened time.Time, mode ListenerConfig) bool {
+func (e *Env) ShouldEvict(opened time.Time, mode ListenerConfig) bool {
 	h := e.Cluster.Health()
-	if !h.Shunned() {
+	if !h.Unhealthy() {
 		return false
 	}
 	self := e.Cluster.NodeID()
-	badNetwork := slices.ContainsFunc(h.Sick, func(f health.Finding) bool {
+	badNetwork := slices.ContainsFunc(h.Degraded, func(f health.Finding) bool {
 		return f.Node == self && f.Probation == 0 && (f.Cause == health.Network || f.Cause == health.BrokenLink)
 	})
-	if mode.OneAddress && (badNetwork || h.CutOff) && e.Clock.Now().Sub(opened) > briefStay {
+	if mode.OneAddress && (badNetwork || h.CutOff) && e.Clock.Now().Sub(opened) > evictionGrace {
 		return true
 	}
 	return opened.Before(h.Since)

@@ -7,40 +7,40 @@ import (
 
 // warningInterval is how often one kind of refusal is logged at most. Clients repeat refused requests,
 // and choose how often.
-const complaintInterval = 10 * time.Second
+const warningInterval = 10 * time.Second
 
 // warningLimiter rate-limits log messages about rejected requests, which clients may not explain to
 // their users.
-type complaints struct {
+type warningLimiter struct {
 	mu    sync.Mutex
-	kinds map[string]*complaint // by message, of which there are a few
+	kinds map[string]*warningState // by message, of which there are a few
 }
 
-type complaint struct {
+type warningState struct {
 	last time.Time
 	left int // not logged since
 }
 
 // WarnRateLimited logs a refusal at WARN, unless one of its kind was logged a moment ago.
-func (e *Env) Complain(message string, args ...any) {
+func (e *Env) WarnRateLimited(message string, args ...any) {
 	now := e.Clock.Now()
-	e.complaints.mu.Lock()
-	if e.complaints.kinds == nil {
-		e.complaints.kinds = map[string]*complaint{}
+	e.warnings.mu.Lock()
+	if e.warnings.kinds == nil {
+		e.warnings.kinds = map[string]*warningState{}
 	}
-	c := e.complaints.kinds[message]
+	c := e.warnings.kinds[message]
 	if c == nil {
-		c = &complaint{}
-		e.complaints.kinds[message] = c
+		c = &warningState{}
+		e.warnings.kinds[message] = c
 	}
-	if !c.last.IsZero() && now.Sub(c.last) < complaintInterval {
+	if !c.last.IsZero() && now.Sub(c.last) < warningInterval {
 		c.left++
-		e.complaints.mu.Unlock()
+		e.warnings.mu.Unlock()
 		return
 	}
 	left := c.left
 	c.last, c.left = now, 0
-	e.complaints.mu.Unlock()
+	e.warnings.mu.Unlock()
 	if left > 0 {
 		args = append(args, "others_since_the_last_line", left)
 	}
@@ -50,7 +50,7 @@ func (e *Env) Complain(message string, args ...any) {
 // MissingForTransaction logs that a transaction writes to a topic or partition that does not exist.
 // Many clients only tell their users that the transaction has failed.
 func (e *Env) MissingForTransaction(rc *Context, id, topic string, partition int32) {
-	e.Complain("a transaction writes to a partition that does not exist: create the topic, or correct its name in the client",
+	e.WarnRateLimited("a transaction writes to a partition that does not exist: create the topic, or correct its name in the client",
 		"topic", ShortName(topic), "partition", partition,
 		"id", ShortName(id), "client", ShortName(rc.Client()), "host", rc.Host())
 }

@@ -20,7 +20,7 @@ func Wait[T any](e *Env, ctx context.Context, bound time.Duration, start func(do
 
 // WaitUnmetered is Wait for a request whose CPU time counts against a quota. The time spent waiting
 // does not count.
-func WaitAtRest[T any](e *Env, ctx context.Context, rc *Context, start func(done func(T, error))) (T, error) {
+func WaitUnmetered[T any](e *Env, ctx context.Context, rc *Context, start func(done func(T, error))) (T, error) {
 	o := &Future[T]{}
 	start(o.Set)
 	defer rc.Quota.Rest(rc.Quota.Begin())

@@ -146,12 +146,12 @@ func (b *budget) grantLocked(e *list.Element) {
 // release gives back everything that a holds.
 func (a *account) release() {
 	a.settle()
-	a.b.give(a.handOver())
+	a.b.give(a.detach())
 }
 
 // detach resets a, and returns the number of bytes that it held. The caller must give them back. a must
 // be settled.
-func (a *account) handOver() (n int64) {
+func (a *account) detach() (n int64) {
 	n, a.bytes, a.grown = a.bytes, 0, 0
 	return n
 }

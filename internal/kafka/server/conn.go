@@ -15,23 +15,23 @@ import (
 // conn is a client's connection. An idle connection takes little more memory than the goroutine
 // that waits for its socket.
 type conn struct {
-	s        *Server
-	listener *boundListener
-	addr     string
-	socket   net.Conn
-	tls      *secured // nil on a listener without TLS
-	nc       net.Conn // tls, or the socket
-	in       input
-	ctx      context.Context
-	cancel   context.CancelFunc
-	answers  context.Context // ends when the client does not wait for answers any more
-	begin    Begin
-	hold     func(context.Context)
-	draining atomic.Bool
-	served   atomic.Bool // see noteServed
-	held     atomic.Bool // the client waits for its quota
-	yields   atomic.Bool // Server.evictThrottled may close the connection
-	shown    atomic.Pointer[x509.Certificate]
+	s         *Server
+	listener  *boundListener
+	addr      string
+	socket    net.Conn
+	tls       *secured // nil on a listener without TLS
+	nc        net.Conn // tls, or the socket
+	in        input
+	ctx       context.Context
+	cancel    context.CancelFunc
+	answers   context.Context // ends when the client does not wait for answers any more
+	begin     Begin
+	hold      func(context.Context)
+	draining  atomic.Bool
+	served    atomic.Bool // see noteServed
+	held      atomic.Bool // the client waits for its quota
+	evictable atomic.Bool // Server.evictThrottled may close the connection
+	shown     atomic.Pointer[x509.Certificate]
 
 	// Used by the reader only.
 	acct     account   // of the frame that is being read
@@ -213,7 +213,7 @@ func (c *conn) readRequest(size int) error {
 		c.s.metrics.badRequests.Inc()
 		return &cutError{cutBad, err}
 	}
-	c.finishInOrder(pending{finish: finish, key: h.key, corr: h.correlationID, size: c.acct.handOver(), of: c.acct.b}, quick)
+	c.finishInOrder(pending{finish: finish, key: h.key, corr: h.correlationID, size: c.acct.detach(), of: c.acct.b}, quick)
 	return nil
 }
 

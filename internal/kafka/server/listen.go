@@ -81,9 +81,9 @@ func (s *Server) admit(l *boundListener, nc net.Conn) {
 	switch {
 	case s.draining:
 		reason = refusedStopping
-	case len(s.conns) >= s.cfg.MaxConnections && !s.makeRoom(""):
+	case len(s.conns) >= s.cfg.MaxConnections && !s.evictThrottled(""):
 		reason = refusedAll
-	case s.perAddr[addr] >= s.cfg.MaxConnectionsPerAddr && !s.makeRoom(addr):
+	case s.perAddr[addr] >= s.cfg.MaxConnectionsPerAddr && !s.evictThrottled(addr):
 		reason = refusedAddr
 	}
 	if reason != "" {

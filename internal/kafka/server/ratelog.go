@@ -21,14 +21,14 @@ type rateLog struct {
 
 type rateState struct {
 	at         time.Time
-	told       []toldError // about a client, within sameEvery: at most one for each interval
+	told       []recentError // about a client, within sameEvery: at most one for each interval
 	suppressed int
 }
 
 // recentError is an error that is in the log.
-type toldError struct {
-	at  time.Time
-	sum uint32 // of its text
+type recentError struct {
+	at       time.Time
+	checksum uint32 // of its text
 }
 
 func newRateLog(log *slog.Logger, every time.Duration) *rateLog {
@@ -56,8 +56,8 @@ func (r *rateLog) warn(client, msg, text string, args []any) {
 	r.mu.Lock()
 	now := time.Now()
 	st := r.state(client, msg, now)
-	st.told = slices.DeleteFunc(st.told, func(e toldError) bool { return now.Sub(e.at) >= sameEvery })
-	repeated := slices.ContainsFunc(st.told, func(e toldError) bool { return e.sum == sum })
+	st.told = slices.DeleteFunc(st.told, func(e recentError) bool { return now.Sub(e.at) >= sameEvery })
+	repeated := slices.ContainsFunc(st.told, func(e recentError) bool { return e.checksum == sum })
 	if repeated || !st.at.IsZero() && now.Sub(st.at) < r.every {
 		st.suppressed++
 		r.mu.Unlock()
@@ -66,7 +66,7 @@ func (r *rateLog) warn(client, msg, text string, args []any) {
 	suppressed := st.suppressed
 	st.at, st.suppressed = now, 0
 	if text != "" {
-		st.told = append(st.told, toldError{now, sum})
+		st.told = append(st.told, recentError{now, sum})
 	}
 	r.mu.Unlock()
 	if suppressed > 0 {

@@ -139,7 +139,7 @@ type Config struct {
 	writeStep time.Duration
 	// throttledChecks is how many checks of watch in a row must find a client waiting for its quota before
 	// evictThrottled may close its connection; default 10.
-	heldLooks int
+	throttledChecks int
 	// lingerLimit is how long a lingering close reads, and lingerIdle how long the client may send
 	// nothing meanwhile. Defaults 2 s and 500 ms.
 	lingerLimit, lingerIdle time.Duration
@@ -158,7 +158,7 @@ func (c *Config) setDefaults() {
 	defaults.Set(&c.IOTimeout, 30*time.Second)
 	defaults.Set(&c.MinRate, 64<<10)
 	defaults.Set(&c.writeStep, time.Second)
-	defaults.Set(&c.heldLooks, 10)
+	defaults.Set(&c.throttledChecks, 10)
 	defaults.Set(&c.lingerLimit, 2*time.Second)
 	defaults.Set(&c.lingerIdle, 500*time.Millisecond)
 	if c.Logger == nil {

@@ -45,7 +45,7 @@ type Engine struct {
 	configs  request.PerImage[*sync.Map] // *shareConfig by group; under "" for groups without configs
 	sessions shareSessions
 	refusals sessionRefusals
-	letters  deadLetters
+	dlq      deadLetters
 }
 
 // New returns an Engine, which must be closed.
@@ -54,9 +54,9 @@ func New(env *request.Env, cfg Config) *Engine {
 	e.sessions.all = map[sessionKey]*shareSession{}
 	e.sessions.opened = uint32(env.Clock.Now().UnixMicro())
 	e.sessions.byConn = map[*access.Session][]*shareSession{}
-	e.letters.Engine = e
-	e.letters.listed = map[letterJob]bool{}
-	e.letters.refused = map[letterJob]wrongLetterTopic{}
+	e.dlq.Engine = e
+	e.dlq.listed = map[deadLetterJob]bool{}
+	e.dlq.refused = map[deadLetterJob]dlqConfigError{}
 	return e
 }
 

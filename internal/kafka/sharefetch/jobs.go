@@ -112,7 +112,7 @@ func (op *shareRequest) salvageAcks(ctx context.Context, refusal error) {
 // never acknowledge. In proxy mode the session would otherwise survive, and the records' keys would be
 // blocked until the locks expire. The member gets these records again in its next session
 // (share.Queue.Relock).
-func (op *shareRequest) doubtSession() {
+func (op *shareRequest) endUncertainSession() {
 	if op.session == nil || !op.config.Ordered || !op.rc.Mode.OneAddress {
 		return
 	}
@@ -127,11 +127,11 @@ func (op *shareRequest) doubtSession() {
 // sessionTag has the member's share.Via, in eight bytes, in a request that a node forwards.
 const sessionTag = 0x63_686e
 
-func (op *shareRequest) tellSession(tags *kmsg.Tags) {
+func (op *shareRequest) putSessionTag(tags *kmsg.Tags) {
 	tags.Set(sessionTag, binary.BigEndian.AppendUint64(nil, uint64(op.member.Via)))
 }
 
-func (op *shareRequest) hearSession(tags *kmsg.Tags) {
+func (op *shareRequest) readSessionTag(tags *kmsg.Tags) {
 	if via, _ := adminapi.Bytes(tags, sessionTag); op.rc.FromPeer && len(via) == 8 {
 		op.member.Via = int64(binary.BigEndian.Uint64(via))
 	}

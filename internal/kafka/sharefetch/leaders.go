@@ -165,17 +165,17 @@ func (e *Engine) answerItem(ctx context.Context, call *proxy.ShareCall, it proxy
 }
 
 func (e *Engine) commit(ctx context.Context, p *partition.Partition, op share.Op) error {
-	var o verdict
+	var o pendingResult
 	p.Shares().Commit(op, o.done)
 	return o.wait(ctx, e.env)
 }
 
 // pendingResult is the future outcome of a request to a partition.
-type verdict struct{ request.Future[error] }
+type pendingResult struct{ request.Future[error] }
 
-func (o *verdict) done(err error) { o.Set(err, nil) }
+func (o *pendingResult) done(err error) { o.Set(err, nil) }
 
-func (o *verdict) wait(ctx context.Context, env *request.Env) error {
+func (o *pendingResult) wait(ctx context.Context, env *request.Env) error {
 	err, late := o.Await(env, ctx, env.RequestTimeout)
 	if late != nil {
 		return kerr.RequestTimedOut

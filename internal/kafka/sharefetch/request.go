@@ -62,7 +62,7 @@ type sharePart struct {
 	node      int32             // that is asked, -1 for this one
 	local     *partition.Shares // set with node -1, unless there is an error
 	ticket    partition.ShareTicket
-	verdict   *verdict // of the acks, while they are under way here
+	ackResult *pendingResult // of the acks, while they are under way here
 
 	err, ackErr error
 	records     []byte
@@ -203,8 +203,8 @@ func (op *shareRequest) beginAcks(parts []*sharePart) {
 			p.acks = nil
 		}
 		if p.local != nil && op.settles(p) {
-			p.verdict = &verdict{}
-			p.local.Acknowledge(&op.member, p.acks, op.epoch == -1, p.verdict.done)
+			p.ackResult = &pendingResult{}
+			p.local.Acknowledge(&op.member, p.acks, op.epoch == -1, p.ackResult.done)
 		}
 	}
 }
@@ -243,7 +243,7 @@ func (op *shareRequest) finishAcks(ctx context.Context) {
 	op.awaitAcks(ctx, op.parts)
 	op.followLeaders(ctx)
 	if slices.ContainsFunc(op.parts, func(p *sharePart) bool { return p.ackErr != nil }) {
-		op.doubtSession()
+		op.endUncertainSession()
 	}
 }
 
@@ -254,15 +254,15 @@ func (op *shareRequest) awaitAcks(ctx context.Context, all []*sharePart) {
 	}
 	request.InParallel(op.e.env.Clock, work, request.ParallelLookups)
 	for _, p := range all {
-		if p.verdict != nil {
-			p.acknowledged(p.verdict.wait(ctx, op.e.env))
+		if p.ackResult != nil {
+			p.acknowledged(p.ackResult.wait(ctx, op.e.env))
 		}
 	}
 }
 
 func (op *shareRequest) forwardAcks(ctx context.Context, parts []*sharePart) {
 	req := &kmsg.ShareAcknowledgeRequest{Version: 2, GroupID: &op.member.Group, MemberID: &op.member.ID, ShareSessionEpoch: op.epoch, IsRenewAck: op.renews}
-	op.tellSession(&req.UnknownTags)
+	op.putSessionTag(&req.UnknownTags)
 	for _, p := range parts {
 		part := kmsg.ShareAcknowledgeRequestTopicPartition{Partition: p.Index}
 		for _, a := range p.acks {

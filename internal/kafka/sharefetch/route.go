@@ -18,14 +18,14 @@ import (
 // because ACLs change and groups subscribe to further topics.
 
 // deadLetterRoute names a group, one of its source topics (jobs) and its dead-letter topic.
-type letterRoute struct {
-	group, jobs, letters string
-	copies               bool // dead-letter records include the original's content
+type deadLetterRoute struct {
+	group, jobs, dlqTopic string
+	copies                bool // dead-letter records include the original's content
 }
 
-func (e *Engine) routeOfLetters(img *metadata.Image, group, jobs string) letterRoute {
+func (e *Engine) deadLetterRouteOf(img *metadata.Image, group, jobs string) deadLetterRoute {
 	cfg := e.config(img, group)
-	return letterRoute{group: group, jobs: jobs, letters: cfg.String(config.DeadLetterTopic), copies: cfg.Bool(config.DeadLetterCopy)}
+	return deadLetterRoute{group: group, jobs: jobs, dlqTopic: cfg.String(config.DeadLetterTopic), copies: cfg.Bool(config.DeadLetterCopy)}
 }
 
 // decider is access.Guard.May, which logs its refusals, or access.Guard.Sees.
@@ -33,11 +33,11 @@ type decider func(s access.Subject, op auth.Operation, kind auth.ResourceType, n
 
 // refusal says why dead-letter records can't take the route. It returns nil if they can, also if their
 // topic must be created first. policy is nil while ACLs are off.
-func (r letterRoute) refusal(img *metadata.Image, layers config.Layers, policy *auth.Policy, may decider) error {
-	if prefix := layers.BrokerValue(config.DeadLetterPrefix); !strings.HasPrefix(r.letters, prefix) {
+func (r deadLetterRoute) refusal(img *metadata.Image, layers config.Layers, policy *auth.Policy, may decider) error {
+	if prefix := layers.BrokerValue(config.DeadLetterPrefix); !strings.HasPrefix(r.dlqTopic, prefix) {
 		return fmt.Errorf("the group's %s must begin with %q", config.DeadLetterTopic, prefix)
 	}
-	if d, directed := metadata.DirectorOf(layers.Cluster, r.group, r.letters); directed {
+	if d, directed := metadata.DirectorOf(layers.Cluster, r.group, r.dlqTopic); directed {
 		if err := r.missingPermission(d, policy, may); err != nil {
 			return err
 		}
@@ -45,12 +45,12 @@ func (r letterRoute) refusal(img *metadata.Image, layers config.Layers, policy *
 			return err
 		}
 	}
-	t := img.Topics.At(r.letters)
+	t := img.Topics.At(r.dlqTopic)
 	if t == nil && strings.EqualFold(layers.BrokerValue(config.DeadLetterAutoCreate), "true") {
 		return nil
 	}
 	if t == nil || t.OfRegistry() || t.Mirror.ReadOnly() || !layers.Topic(t.Configs).Bool(config.DeadLetterEnable) {
-		return fmt.Errorf("topic %q must exist, with %s=true", request.ShortName(r.letters), config.DeadLetterEnable)
+		return fmt.Errorf("topic %q must exist, with %s=true", request.ShortName(r.dlqTopic), config.DeadLetterEnable)
 	}
 	if r.copies && guard.Applies(t) { // Without a copy, a dead-letter record's key and value are null.
 		return fmt.Errorf("topic %q requires a schema, which a dead-letter record may lack: turn its validation off, or the group's %s",
@@ -60,12 +60,12 @@ func (r letterRoute) refusal(img *metadata.Image, layers config.Layers, policy *
 }
 
 // missingPermission says which permission the users who have configured the route lack, or returns nil.
-func (r letterRoute) missingPermission(d metadata.Director, policy *auth.Policy, may decider) error {
+func (r deadLetterRoute) missingPermission(d metadata.Director, policy *auth.Policy, may decider) error {
 	group := request.ShortName(r.group)
 	as := access.Subject{Who: access.NewCaller(d.Principal, d.Host), Policy: policy}
 	const lacks = "%s configured the dead-letter queue of group %q, and lacks the permission %s on topic %q"
-	if !may(as, auth.Write, auth.Topic, r.letters) {
-		return fmt.Errorf(lacks, d.Principal, group, auth.Write, request.ShortName(r.letters))
+	if !may(as, auth.Write, auth.Topic, r.dlqTopic) {
+		return fmt.Errorf(lacks, d.Principal, group, auth.Write, request.ShortName(r.dlqTopic))
 	}
 	if !may(as, auth.Read, auth.Topic, r.jobs) {
 		return fmt.Errorf(lacks, d.Principal, group, auth.Read, r.jobs)
@@ -84,21 +84,21 @@ func (r letterRoute) missingPermission(d metadata.Director, policy *auth.Policy,
 // missingACL says why the route would let everyone bypass the ACLs of one of its topics, or returns
 // nil. That can only happen with allow.everyone.if.no.acl.found, where checking the user who configured
 // the DLQ is not enough.
-func (r letterRoute) missingACL(policy *auth.Policy) error {
+func (r deadLetterRoute) missingACL(policy *auth.Policy) error {
 	if !access.Enforced(policy) {
 		return nil
 	}
-	openLetters := policy.Open(auth.Topic, r.letters)
+	openDLQ := policy.Open(auth.Topic, r.dlqTopic)
 	openJobs := policy.Open(auth.Topic, r.jobs)
 	switch {
-	case openLetters && r.copies && !openJobs:
-		return fmt.Errorf("topic %q needs an ACL, or everyone could read the jobs there", request.ShortName(r.letters))
-	case !openLetters && policy.Open(auth.Group, r.group):
+	case openDLQ && r.copies && !openJobs:
+		return fmt.Errorf("topic %q needs an ACL, or everyone could read the jobs there", request.ShortName(r.dlqTopic))
+	case !openDLQ && policy.Open(auth.Group, r.group):
 		return fmt.Errorf("group %q needs an ACL, or everyone could join it and write dead-letter records to topic %q",
-			request.ShortName(r.group), request.ShortName(r.letters))
-	case !openLetters && openJobs:
+			request.ShortName(r.group), request.ShortName(r.dlqTopic))
+	case !openDLQ && openJobs:
 		return fmt.Errorf("topic %q needs an ACL, or everyone's records there could reach topic %q",
-			r.jobs, request.ShortName(r.letters))
+			r.jobs, request.ShortName(r.dlqTopic))
 	}
 	return nil
 }
@@ -115,8 +115,8 @@ func (e *Engine) RefusedRoutes(client access.Subject, img *metadata.Image, jobs 
 			continue
 		}
 		for _, topic := range topics {
-			route := e.routeOfLetters(img, group, topic)
-			if route.letters == "" || img.Topics.At(topic) == nil || !e.env.Guard.Sees(client, auth.Describe, auth.Topic, topic) {
+			route := e.deadLetterRouteOf(img, group, topic)
+			if route.dlqTopic == "" || img.Topics.At(topic) == nil || !e.env.Guard.Sees(client, auth.Describe, auth.Topic, topic) {
 				continue
 			}
 			err := route.refusal(img, e.cfg.ConfigLayers(img), client.Policy, e.env.Guard.Sees)

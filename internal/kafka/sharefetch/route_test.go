@@ -36,7 +36,7 @@ func TestLettersWaitForTheACLThatTheirRouteLacks(t *testing.T) {
 			})
 		}
 		acls := new(auth.ACLs).With(rules, nil)
-		route := letterRoute{group: group.Name, jobs: jobs.Name, letters: letters.Name, copies: c.copies}
+		route := deadLetterRoute{group: group.Name, jobs: jobs.Name, dlqTopic: letters.Name, copies: c.copies}
 
 		err := route.missingACL(&auth.Policy{ACLs: acls, AllowUncovered: true})
 		if (err == nil) != (c.want == "") || !strings.HasPrefix(fmt.Sprint(err), c.want) {
@@ -69,7 +69,7 @@ func TestLettersNeedThePermissionsOfDirectorAndCopier(t *testing.T) {
 		may := func(s access.Subject, op auth.Operation, _ auth.ResourceType, _ string) bool {
 			return s.Who.Principal != c.who || op != c.op
 		}
-		route := letterRoute{group: "g", jobs: "jobs", letters: "dlq.jobs", copies: c.copies}
+		route := deadLetterRoute{group: "g", jobs: "jobs", dlqTopic: "dlq.jobs", copies: c.copies}
 		err := route.missingPermission(director, &auth.Policy{}, may)
 		if (err == nil) != (c.want == "") || !strings.HasPrefix(fmt.Sprint(err), c.want) {
 			t.Errorf("%s lacks %s, copies %v: got %v, want %q", c.who, c.op, c.copies, err, c.want)
@@ -83,7 +83,7 @@ func TestCopiesOfJobsGoToNoTopicThatDemandsASchema(t *testing.T) {
 		b.PutTopic(&metadata.Topic{Name: "dlq.jobs", Configs: map[string]string{config.DeadLetterEnable: "true", part.Validation: "true"}})
 		img := b.Build()
 		for _, copies := range []bool{false, true} {
-			route := letterRoute{group: "g", jobs: "jobs", letters: "dlq.jobs", copies: copies}
+			route := deadLetterRoute{group: "g", jobs: "jobs", dlqTopic: "dlq.jobs", copies: copies}
 			if err := route.refusal(img, config.Layers{}, nil, nil); (err != nil) != copies {
 				t.Errorf("%s, copies %v: %v", part.Validation, copies, err)
 			}

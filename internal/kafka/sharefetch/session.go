@@ -96,11 +96,11 @@ func (c *shareSessions) enter(op *shareRequest, forget []kmsg.ShareFetchRequestF
 	if op.fetch == nil {
 		return nil
 	}
-	room := maxConnPartitions
+	partitionsLeft := maxConnPartitions
 	for _, x := range c.byConn[se.conn] {
-		room -= len(x.parts)
+		partitionsLeft -= len(x.parts)
 	}
-	if room < 0 { // The session has moved here from another connection.
+	if partitionsLeft < 0 { // The session has moved here from another connection.
 		c.end(se)
 		return kerr.ShareSessionLimitReached
 	}
@@ -108,7 +108,7 @@ func (c *shareSessions) enter(op *shareRequest, forget []kmsg.ShareFetchRequestF
 		if _, known := se.fetched[p.Partition]; !known {
 			se.parts = append(se.parts, p.Partition)
 			c.parts++
-			if room--; room < 0 || c.parts > op.e.cfg.SessionPartitions {
+			if partitionsLeft--; partitionsLeft < 0 || c.parts > op.e.cfg.SessionPartitions {
 				c.end(se) // Its locks expire.
 				return kerr.ShareSessionLimitReached
 			}

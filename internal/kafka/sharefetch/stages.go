@@ -16,7 +16,7 @@ import (
 // A client's answer is a request.HeldResponse.
 func (e *Engine) StartFetch(rc *request.Context, req *kmsg.ShareFetchRequest) func(context.Context) (kmsg.Response, error) {
 	op := newShareRequest(e, rc, req.GroupID, req.MemberID, req.ShareSessionEpoch)
-	op.hearSession(&req.UnknownTags)
+	op.readSessionTag(&req.UnknownTags)
 	op.fetch, op.renews = req, req.IsRenewAck
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
@@ -49,7 +49,7 @@ func (e *Engine) StartFetch(rc *request.Context, req *kmsg.ShareFetchRequest) fu
 // second stage.
 func (e *Engine) StartAcknowledge(rc *request.Context, req *kmsg.ShareAcknowledgeRequest) func(context.Context) (kmsg.Response, error) {
 	op := newShareRequest(e, rc, req.GroupID, req.MemberID, req.ShareSessionEpoch)
-	op.hearSession(&req.UnknownTags)
+	op.readSessionTag(&req.UnknownTags)
 	op.renews = req.IsRenewAck
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {

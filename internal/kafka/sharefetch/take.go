@@ -154,19 +154,19 @@ func (t *shareTake) hold(n int) {
 type localDelivery struct {
 	*partition.Delivery
 	part      *sharePart
-	confirmed *verdict
+	confirmed *pendingResult
 }
 
 func (t *shareTake) lockHere(parts []*sharePart, maxBytes int) (got []localDelivery) {
 	defer t.rc.Quota.Work(t.rc.Quota.Begin())
-	take := share.Take{Member: t.member.ID, Via: t.member.Via, Most: int64(t.fetch.MaxRecords), Exact: t.fetch.ShareAcquireMode == 1}
+	take := share.Acquisition{Member: t.member.ID, Via: t.member.Via, Most: int64(t.fetch.MaxRecords), Exact: t.fetch.ShareAcquireMode == 1}
 	lacking := min(t.minBytes, maxBytes/2) // Whole batches seldom add up to maxBytes.
 	for _, p := range parts {
 		var d partition.Delivery
 		if d, p.err = p.local.Lock(&t.member, &take, maxBytes, t.waiter); len(d.Locked) == 0 {
 			continue
 		}
-		got, lacking = append(got, localDelivery{&d, p, &verdict{}}), lacking-len(d.Records)
+		got, lacking = append(got, localDelivery{&d, p, &pendingResult{}}), lacking-len(d.Records)
 		if maxBytes -= cap(d.Records); take.Taken >= take.Most || maxBytes <= 0 {
 			lacking = 0
 			break
@@ -210,7 +210,7 @@ func (t *shareTake) confirm(ctx context.Context, got []localDelivery) {
 // forPeer returns a request for partitions of one other node, without limits.
 func (t *shareTake) forPeer(parts []*sharePart) *kmsg.ShareFetchRequest {
 	req := &kmsg.ShareFetchRequest{Version: 2, GroupID: &t.member.Group, MemberID: &t.member.ID, ShareAcquireMode: t.fetch.ShareAcquireMode}
-	t.tellSession(&req.UnknownTags)
+	t.putSessionTag(&req.UnknownTags)
 	for _, p := range parts {
 		req.Topics = append(req.Topics, kmsg.ShareFetchRequestTopic{TopicID: p.Topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: p.Index}}})
 	}
@@ -225,7 +225,7 @@ func (t *shareTake) takeRemote(ctx context.Context, parts []*sharePart, maxBytes
 	defer cancel()
 	answer, err := t.e.env.AskPeer(ctx, t.may, parts[0].node, req)
 	if err != nil {
-		t.doubtSession()
+		t.endUncertainSession()
 		for _, p := range parts {
 			p.err = kerr.NotLeaderForPartition
 		}

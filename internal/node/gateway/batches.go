@@ -71,13 +71,13 @@ func split(records []*notation.Message, limit int) (rounds [][]*batch) {
 }
 
 // encodedSize returns the bytes that a record takes at an index in the batch that begins with first.
-func encodedSize(r, first *notation.Message, place int) int {
+func encodedSize(r, first *notation.Message, offsetDelta int) int {
 	varint := func(n int64) int {
 		var scratch [binary.MaxVarintLen64]byte
 		return binary.PutVarint(scratch[:], n)
 	}
 	sized := func(n int) int { return varint(int64(n)) + n }
-	size := 1 + varint(r.Timestamp.UnixMilli()-first.Timestamp.UnixMilli()) + varint(int64(place))
+	size := 1 + varint(r.Timestamp.UnixMilli()-first.Timestamp.UnixMilli()) + varint(int64(offsetDelta))
 	size += sized(len(r.Key)) + sized(len(r.Value)) + varint(int64(len(r.Headers)))
 	for _, h := range r.Headers {
 		size += sized(len(h.Key)) + sized(len(h.Value))

@@ -40,7 +40,7 @@ func (c *Conn) Close() {
 // always reconnects, because its broker closes long-lived connections.
 func (c *Conn) open(cfg *Config, who Client) {
 	same := c.who.User == who.User && c.who.Certificate == who.Certificate
-	if c.closed != nil && same && !c.broken && !cfg.Cluster.Health().Shunned() {
+	if c.closed != nil && same && !c.broken && !cfg.Cluster.Health().Unhealthy() {
 		return
 	}
 	c.Close()

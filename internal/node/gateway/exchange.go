@@ -26,7 +26,7 @@ type exchange struct {
 
 	route     *route
 	query     url.Values
-	memory    portion
+	memory    reservation
 	streaming bool // the stream's response headers have been sent
 }
 
@@ -47,7 +47,7 @@ func (x *exchange) serve() error {
 	if x.query, err = x.route.parseQuery(x.r.URL.RawQuery); err != nil {
 		return err
 	}
-	x.memory = x.g.room.enter(cmp.Or(who.User, who.Certificate) + "@" + auth.HostOf(who.Remote).String())
+	x.memory = x.g.budget.enter(cmp.Or(who.User, who.Certificate) + "@" + auth.HostOf(who.Remote).String())
 	x.conn.open(&x.g.cfg, who)
 	if err := x.awaitQuota(maxWait); err != nil {
 		return err
@@ -88,9 +88,9 @@ func (x *exchange) pause(d time.Duration) bool { return clock.Sleep(x.ctx, clock
 // the first failure, which may come late in a long poll.
 func (x *exchange) retrying(attempt func() error) error {
 	err := attempt()
-	late := time.Now().Add(patience)
+	late := time.Now().Add(retryTimeout)
 	if x.streaming {
-		late = time.Now().Add(streamPatience)
+		late = time.Now().Add(streamRetryTimeout)
 	}
 	for pause := leastPause; statusOf(err) == http.StatusServiceUnavailable; pause = min(2*pause, mostPause) {
 		if x.conn.broken || time.Until(late) < pause || !x.pause(pause) {
@@ -120,7 +120,7 @@ func (x *exchange) answer(status int, body []byte) {
 func (x *exchange) begin(status int, contentType string) {
 	x.g.requests.WithLabelValues(x.route.name, strconv.Itoa(status)).Inc()
 	x.w.Header().Set("Content-Type", contentType)
-	if passing(status) {
+	if retriable(status) {
 		x.w.Header().Set("Retry-After", "1")
 	}
 	x.w.WriteHeader(status)
@@ -148,7 +148,7 @@ func (x *exchange) send(b []byte) error {
 
 // refuse tells the client of an error.
 func (x *exchange) refuse(why *refusal) {
-	if x.wantsStream() && passing(why.status) {
+	if x.wantsStream() && retriable(why.status) {
 		_ = x.sendRefusal(why, x.r.Header.Get(lastEventID))
 		return
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 func TestALongPollWaitsOutALateElection(t *testing.T) {
-	for election, want := range map[time.Duration]int{2 * time.Second: 200, 2 * patience: 503} {
+	for election, want := range map[time.Duration]int{2 * time.Second: 200, 2 * retryTimeout: 503} {
 		synctest.Test(t, func(t *testing.T) {
 			x := &exchange{ctx: t.Context(), conn: new(Conn)}
 			dies := time.Now().Add(20 * time.Second)

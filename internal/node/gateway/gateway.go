@@ -23,7 +23,7 @@ const (
 	// maxWaiting bounds the streams and long polls of a node.
 	maxWaiting = 1024
 	// retryTimeout is how long a request waits for a leader, a coordinator or memory.
-	patience = 5 * time.Second
+	retryTimeout = 5 * time.Second
 	// The pause between its attempts doubles from leastPause to mostPause.
 	leastPause, mostPause = 50 * time.Millisecond, 500 * time.Millisecond
 )
@@ -66,7 +66,7 @@ type Client struct {
 // Gateway answers HTTP requests. It is safe for concurrent use.
 type Gateway struct {
 	cfg      Config
-	room     *room
+	budget   *budget
 	waiting  atomic.Int64
 	requests *prometheus.CounterVec
 
@@ -79,7 +79,7 @@ type Gateway struct {
 
 // New returns a Gateway. Drain and Wait end it.
 func New(cfg Config) *Gateway {
-	g := &Gateway{cfg: cfg, room: newRoom()}
+	g := &Gateway{cfg: cfg, budget: newBudget()}
 	g.running, g.drain = context.WithCancel(context.Background())
 	g.requests = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "chronik_http_requests_total", Help: "HTTP gateway requests, by operation and status.",
@@ -89,7 +89,7 @@ func New(cfg Config) *Gateway {
 	}
 	cfg.Registerer.MustRegister(g.requests,
 		gauge("chronik_http_waiting_requests", "Streams and long polls of the HTTP gateway.", g.waiting.Load),
-		gauge("chronik_http_memory_bytes", "Memory used by request and response bodies in the HTTP gateway.", g.room.all.InUse))
+		gauge("chronik_http_memory_bytes", "Memory used by request and response bodies in the HTTP gateway.", g.budget.all.InUse))
 	sendAway := g.renewStay()
 	g.watcher.Go(func() { g.watchHealth(sendAway) })
 	return g
@@ -104,8 +104,8 @@ func (g *Gateway) renewStay() context.CancelFunc {
 // watchHealth ends the waiting requests each time that this node becomes degraded or network-partitioned,
 // because records may no longer reach it. Clients that reconnect are served.
 func (g *Gateway) watchHealth(sendAway context.CancelFunc) {
-	becomes := func(shunned bool) bool {
-		return g.cfg.Cluster.Await(g.running, func() bool { return g.cfg.Cluster.Health().Shunned() == shunned }) == nil
+	becomes := func(unhealthy bool) bool {
+		return g.cfg.Cluster.Await(g.running, func() bool { return g.cfg.Cluster.Health().Unhealthy() == unhealthy }) == nil
 	}
 	for becomes(false) && becomes(true) {
 		next := g.renewStay()
@@ -133,7 +133,7 @@ func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, conn *Conn, admi
 	defer x.memory.leave()
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
-	if g.cfg.Cluster.Health().Shunned() { // The load balancer can then choose a healthy node.
+	if g.cfg.Cluster.Health().Unhealthy() { // The load balancer can then choose a healthy node.
 		w.Header().Set("Connection", "close")
 	}
 	if err := x.serve(); err != nil {

@@ -48,8 +48,8 @@ func serveRead(x *exchange) (err error) {
 func (r *reader) next(until time.Time) ([]byte, error) {
 	x := r.x
 	out := &page{x: x, most: r.most, limit: pageBytes}
-	before := slices.Clone(r.cursor.places)
-	late := time.Now().Add(patience)
+	before := slices.Clone(r.cursor.positions)
+	late := time.Now().Add(retryTimeout)
 	for {
 		err := x.retrying(func() error {
 			if err := r.fetch(out, until); out.count == 0 {
@@ -67,14 +67,14 @@ func (r *reader) next(until time.Time) ([]byte, error) {
 		}
 	}
 	if _, err := x.admit(); err != nil { // The credentials may have expired or been revoked during the wait.
-		r.cursor.places = before
+		r.cursor.positions = before
 		return nil, err
 	}
 	return out.finish("records", r.progress()), nil
 }
 
 func (r *reader) caughtUp() bool {
-	return !slices.ContainsFunc(r.cursor.places, func(p place) bool { return p.offset < r.ends[p.index] })
+	return !slices.ContainsFunc(r.cursor.positions, func(p partitionCursor) bool { return p.offset < r.ends[p.index] })
 }
 
 // progress returns the fields of an answer besides its records.
@@ -84,8 +84,8 @@ func (r *reader) progress() any {
 		Offset    int64  `json:"offset"`
 		End       *int64 `json:"end"`
 	}
-	offsets := make([]offset, len(r.cursor.places))
-	for i, p := range r.cursor.places {
+	offsets := make([]offset, len(r.cursor.positions))
+	for i, p := range r.cursor.positions {
 		offsets[i] = offset{Partition: p.index, Offset: p.offset}
 		if end, ok := r.ends[p.index]; ok {
 			offsets[i].End = &end
@@ -102,7 +102,7 @@ func (r *reader) progress() any {
 func (r *reader) fetch(out *page, until time.Time) error {
 	x, c := r.x, r.cursor
 	x.memory.set(0)
-	if err := x.awaitQuota(max(time.Until(until), patience)); err != nil {
+	if err := x.awaitQuota(max(time.Until(until), retryTimeout)); err != nil {
 		return err
 	}
 	if err := r.followTopic(); err != nil {
@@ -119,10 +119,10 @@ func (r *reader) fetch(out *page, until time.Time) error {
 	clear(r.ends)
 	var unread error
 	for i := range fetched {
-		switch err := c.places[i].check(&fetched[i]); {
+		switch err := c.positions[i].check(&fetched[i]); {
 		case err == nil:
-			r.ends[c.places[i].index] = fetched[i].LastStableOffset
-		case passing(statusOf(err)): // It must not hold up the other partitions.
+			r.ends[c.positions[i].index] = fetched[i].LastStableOffset
+		case retriable(statusOf(err)): // It must not hold up the other partitions.
 			unread = err
 		default:
 			return err
@@ -130,7 +130,7 @@ func (r *reader) fetch(out *page, until time.Time) error {
 	}
 	first := -1
 	for i := 0; i < len(fetched) && err == nil; i++ {
-		p := &c.places[i]
+		p := &c.positions[i]
 		err = p.advance(x.ctx, &fetched[i], func(offset int64, rec record.Record) error {
 			return out.add(shown(r.name, p.index, offset, rec))
 		})
@@ -138,13 +138,13 @@ func (r *reader) fetch(out *page, until time.Time) error {
 			first = i
 		}
 	}
-	c.places = slices.Concat(c.places[first+1:], c.places[:first+1]) // Partitions take turns.
+	c.positions = slices.Concat(c.positions[first+1:], c.positions[:first+1]) // Partitions take turns.
 	return cmp.Or(err, unread)
 }
 
 func (c *cursor) request(until time.Time) *kmsg.FetchRequest {
 	from := kmsg.FetchRequestTopic{TopicID: c.topic}
-	for _, p := range c.places {
+	for _, p := range c.positions {
 		part := kmsg.NewFetchRequestTopicPartition()
 		part.Partition, part.FetchOffset, part.LastFetchedEpoch = p.index, p.offset, p.epoch
 		part.PartitionMaxBytes = pageBytes
@@ -160,7 +160,7 @@ func (c *cursor) request(until time.Time) *kmsg.FetchRequest {
 }
 
 // check returns the error of a fetched partition.
-func (p *place) check(got *kmsg.FetchResponseTopicPartition) error {
+func (p *partitionCursor) check(got *kmsg.FetchResponseTopicPartition) error {
 	diverged := got.DivergingEpoch
 	switch {
 	case got.ErrorCode == kerr.OffsetOutOfRange.Code:
@@ -180,7 +180,7 @@ func gone(format string, args ...any) error {
 }
 
 // advance calls visit with the committed records of a fetch, and advances past those that visit accepts.
-func (p *place) advance(ctx context.Context, got *kmsg.FetchResponseTopicPartition, visit func(int64, record.Record) error) error {
+func (p *partitionCursor) advance(ctx context.Context, got *kmsg.FetchResponseTopicPartition, visit func(int64, record.Record) error) error {
 	coming := got.AbortedTransactions
 	slices.SortFunc(coming, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
 		return cmp.Compare(a.FirstOffset, b.FirstOffset)

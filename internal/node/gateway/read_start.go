@@ -49,8 +49,8 @@ func chosenPartitions(values []string) (*cursor, error) {
 			if err != nil {
 				return nil, err
 			}
-			if p := (place{index: index, epoch: -1}); !slices.Contains(c.places, p) {
-				c.places = append(c.places, p)
+			if p := (partitionCursor{index: index, epoch: -1}); !slices.Contains(c.positions, p) {
+				c.positions = append(c.positions, p)
 			}
 		}
 	}
@@ -59,19 +59,19 @@ func chosenPartitions(values []string) (*cursor, error) {
 
 // cover adds the partitions that a cursor of the whole topic lacks. They begin at offset 0.
 func (c *cursor) cover(t topic) error {
-	for index := len(c.places); c.whole && index < len(t.Partitions); index++ {
-		c.places = append(c.places, place{index: int32(index), epoch: -1})
+	for index := len(c.positions); c.whole && index < len(t.Partitions); index++ {
+		c.positions = append(c.positions, partitionCursor{index: int32(index), epoch: -1})
 	}
-	if len(c.places) > maxPartitions {
-		return malformed("a read covers at most %d partitions, and this one has %d: choose some with partition=0,1,2", maxPartitions, len(c.places))
+	if len(c.positions) > maxPartitions {
+		return malformed("a read covers at most %d partitions, and this one has %d: choose some with partition=0,1,2", maxPartitions, len(c.positions))
 	}
 	return nil
 }
 
 // seek moves a cursor to a position. A partition that ends before it is read from its end.
 func (r *reader) seek(c *cursor, to notation.Position) error {
-	partitions := make([]int32, len(c.places))
-	for i, p := range c.places {
+	partitions := make([]int32, len(c.positions))
+	for i, p := range c.positions {
 		partitions[i] = p.index
 	}
 	starts, ends, err := r.x.extents(r.name, partitions)
@@ -83,8 +83,8 @@ func (r *reader) seek(c *cursor, to notation.Position) error {
 		return err
 	}
 	found := false
-	for i := range c.places {
-		p := &c.places[i]
+	for i := range c.positions {
+		p := &c.positions[i]
 		var inside bool
 		p.offset, inside = to.In(notation.Extent{Start: starts[i].Offset, End: ends[i].Offset}, later[i].Offset, r.x.g.cfg.Clock.Now())
 		p.epoch = ends[i].LeaderEpoch

@@ -11,7 +11,7 @@ import (
 )
 
 func TestTokensAreReadOnlyWhole(t *testing.T) {
-	c := &cursor{topic: [16]byte{7}, whole: true, places: []place{{1, 1 << 40, 3}, {0, 0, -1}}}
+	c := &cursor{topic: [16]byte{7}, whole: true, positions: []partitionCursor{{1, 1 << 40, 3}, {0, 0, -1}}}
 	if got, err := parseCursor(c.String()); err != nil || !reflect.DeepEqual(got, c) {
 		t.Errorf("%+v, %v", got, err)
 	}
@@ -23,8 +23,8 @@ func TestTokensAreReadOnlyWhole(t *testing.T) {
 	for n := range len(c.String()) {
 		bad = append(bad, c.String()[:n])
 	}
-	for _, places := range [][]place{nil, {{}, {}}, {{index: 1}}, {{index: -1}}, {{offset: -1}}} {
-		bad = append(bad, (&cursor{whole: true, places: places}).String())
+	for _, places := range [][]partitionCursor{nil, {{}, {}}, {{index: 1}}, {{index: -1}}, {{offset: -1}}} {
+		bad = append(bad, (&cursor{whole: true, positions: places}).String())
 	}
 	for _, token := range bad {
 		if got, err := parseCursor(token); err == nil {
@@ -39,7 +39,7 @@ func TestEpochsRevealReusedOffsets(t *testing.T) {
 		status int
 		epoch  int32
 	}{{-1, 200, 5}, {0, 410, 5}, {9, 410, 5}, {10, 200, 3}, {11, 200, 3}} {
-		p := place{offset: 10, epoch: 5}
+		p := partitionCursor{offset: 10, epoch: 5}
 		var got kmsg.FetchResponseTopicPartition
 		got.DivergingEpoch.Epoch, got.DivergingEpoch.EndOffset = 3, c.end
 		if status := statusOf(p.check(&got)); status != c.status || p.epoch != c.epoch {
@@ -54,7 +54,7 @@ func TestAReaderPassesTheGapsOfCompaction(t *testing.T) {
 		t.Fatal(err)
 	}
 	var seen []int64
-	p := place{offset: 2}
+	p := partitionCursor{offset: 2}
 	err = p.advance(t.Context(), &kmsg.FetchResponseTopicPartition{RecordBatches: data}, func(offset int64, _ record.Record) error {
 		seen = append(seen, offset)
 		return nil

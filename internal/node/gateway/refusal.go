@@ -55,7 +55,7 @@ func statusOf(err error) int {
 }
 
 // retriable reports whether a request with this status has changed nothing, and may succeed later.
-func passing(status int) bool {
+func retriable(status int) bool {
 	return status == http.StatusServiceUnavailable || status == http.StatusTooManyRequests
 }
 

@@ -58,7 +58,7 @@ func settling(kind int8) func(*exchange) error {
 		for i, r := range receipts {
 			results[i] = settled{r.String(), refusalOf(s.failures[r])}
 		}
-		err = settledVerdict(results)
+		err = settleError(results)
 		answer := struct {
 			*refusal
 			Results    []settled `json:"results"`
@@ -143,7 +143,7 @@ func (s *settlement) acknowledge(by holder, offsets []int64) error {
 
 // settleError returns the error of a whole request: that with the highest status, so that the client tries
 // again if that can help any receipt.
-func settledVerdict(results []settled) error {
+func settleError(results []settled) error {
 	var worst *refusal
 	failed := 0
 	for _, r := range results {
@@ -158,7 +158,7 @@ func settledVerdict(results []settled) error {
 		return nil
 	}
 	code := worst.Code
-	if passing(worst.status) && failed < len(results) {
+	if retriable(worst.status) && failed < len(results) {
 		code = http.StatusGatewayTimeout
 	}
 	return Refuse(code, "%d of %d receipts have failed: %s", failed, len(results), worst.Message)

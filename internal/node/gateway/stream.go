@@ -15,8 +15,8 @@ const (
 	lastEventID = "Last-Event-ID"
 	// idleEvents is the time between the events of a stream without records. They keep proxies from closing it.
 	// With streamRetryTimeout, after which a stream reports an error, it stays below 15 seconds.
-	idleEvents     = 12 * time.Second
-	streamPatience = 2 * time.Second
+	idleEvents         = 12 * time.Second
+	streamRetryTimeout = 2 * time.Second
 )
 
 func (x *exchange) wantsStream() bool {
@@ -35,10 +35,10 @@ func (r *reader) stream() error {
 			continue
 		}
 		why := refusalOf(err)
-		if !x.streaming && !passing(why.status) {
+		if !x.streaming && !retriable(why.status) {
 			return err
 		}
-		if x.sendRefusal(why, r.cursor.String()) != nil || !passing(why.status) || x.conn.broken || !x.pause(mostPause) {
+		if x.sendRefusal(why, r.cursor.String()) != nil || !retriable(why.status) || x.conn.broken || !x.pause(mostPause) {
 			return nil
 		}
 	}
@@ -46,7 +46,7 @@ func (r *reader) stream() error {
 
 // sendRefusal sends an error as an event. id is the client's cursor, empty if it has none yet.
 func (x *exchange) sendRefusal(why *refusal, id string) error {
-	if passing(why.status) {
+	if retriable(why.status) {
 		return x.sendEvent("unavailable", id, marshal(why))
 	}
 	return x.sendEvent("failure", id, marshal(why))

@@ -58,7 +58,7 @@ func serveTake(x *exchange) error {
 }
 
 func (t *taking) run(until time.Time) error {
-	for late := time.Now().Add(patience); ; {
+	for late := time.Now().Add(retryTimeout); ; {
 		err := t.x.retrying(func() error {
 			if err := t.fetch(until); t.jobs.count == 0 {
 				return err
@@ -80,7 +80,7 @@ func (t *taking) run(until time.Time) error {
 func (t *taking) fetch(until time.Time) error {
 	x := t.x
 	x.memory.set(0)
-	if err := x.awaitQuota(max(time.Until(until), patience)); err != nil {
+	if err := x.awaitQuota(max(time.Until(until), retryTimeout)); err != nil {
 		return err
 	}
 	from, err := x.topic(t.name, false)
@@ -172,7 +172,7 @@ func (t *taking) collect(by holder, got *kmsg.ShareFetchResponseTopicPartition) 
 // prepareGroup joins the group and leaves it, so that its coordinator creates its state in the partitions.
 func (t *taking) prepareGroup() error {
 	// A member that stays behind would keep partitions from the others until its session ends.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.x.ctx), 2*patience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.x.ctx), 2*retryTimeout)
 	defer cancel()
 	// This creates the coordinators' topic in a new cluster. The heartbeat meets the errors in its answer again.
 	find := &kmsg.FindCoordinatorRequest{Version: 4, CoordinatorKeys: []string{t.group}}

@@ -39,13 +39,13 @@ const maxPartitions = 256
 // cursor is a reader's position in a topic. It is encoded as the topic id, a byte for whole, and three varints
 // for each partition.
 type cursor struct {
-	topic  [16]byte
-	whole  bool    // it covers the whole topic, also partitions that are added
-	places []place // in the order in which they are read next
+	topic     [16]byte
+	whole     bool              // it covers the whole topic, also partitions that are added
+	positions []partitionCursor // in the order in which they are read next
 }
 
 // partitionCursor is the position of a reader in a partition.
-type place struct {
+type partitionCursor struct {
 	index  int32
 	offset int64 // of the next record
 	epoch  int32 // of a leader that had all records before it, or -1
@@ -56,7 +56,7 @@ func (c *cursor) String() string {
 	if c.whole {
 		b[len(c.topic)] = 1
 	}
-	for _, p := range c.places {
+	for _, p := range c.positions {
 		b = binary.AppendVarint(b, int64(p.index))
 		b = binary.AppendVarint(b, p.offset)
 		b = binary.AppendVarint(b, int64(p.epoch))
@@ -77,14 +77,14 @@ func parseCursor(token string) (*cursor, error) {
 		index, _ := binary.ReadVarint(rest)
 		offset, _ := binary.ReadVarint(rest)
 		epoch, err := binary.ReadVarint(rest)
-		p := place{index: int32(index), offset: offset, epoch: int32(epoch)}
-		if err != nil || p.index < 0 || p.offset < 0 || seen[p.index] || len(c.places) == maxPartitions {
+		p := partitionCursor{index: int32(index), offset: offset, epoch: int32(epoch)}
+		if err != nil || p.index < 0 || p.offset < 0 || seen[p.index] || len(c.positions) == maxPartitions {
 			return nil, errCursor
 		}
 		seen[p.index] = true
-		c.places = append(c.places, p)
+		c.positions = append(c.positions, p)
 	}
-	if c.whole && int(c.highest()) >= len(c.places) {
+	if c.whole && int(c.highest()) >= len(c.positions) {
 		return nil, errCursor
 	}
 	return c, nil
@@ -92,7 +92,7 @@ func parseCursor(token string) (*cursor, error) {
 
 // highest returns the highest partition of the cursor.
 func (c *cursor) highest() (index int32) {
-	for _, p := range c.places {
+	for _, p := range c.positions {
 		index = max(index, p.index)
 	}
 	return index

@@ -98,7 +98,7 @@ func (x *exchange) describe(name string, create bool) (*kmsg.MetadataResponseTop
 
 // catchUp waits until this node has the latest metadata.
 func (x *exchange) catchUp() error {
-	ctx, cancel := context.WithTimeout(x.ctx, patience)
+	ctx, cancel := context.WithTimeout(x.ctx, retryTimeout)
 	defer cancel()
 	if _, err := x.g.cfg.LatestImage(ctx); err != nil {
 		return Refuse(http.StatusServiceUnavailable, "this node can't find out whether the topic has changed: %v", err)
@@ -116,7 +116,7 @@ func (x *exchange) listOffsets(name string, partitions []int32, timestamp int64)
 		asked.Partitions = append(asked.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p, CurrentLeaderEpoch: -1, Timestamp: timestamp})
 	}
 	req := &kmsg.ListOffsetsRequest{
-		Version: 10, ReplicaID: -1, IsolationLevel: request.ReadCommitted, TimeoutMillis: int32(2 * patience.Milliseconds()),
+		Version: 10, ReplicaID: -1, IsolationLevel: request.ReadCommitted, TimeoutMillis: int32(2 * retryTimeout.Milliseconds()),
 		Topics: []kmsg.ListOffsetsRequestTopic{asked},
 	}
 	err = x.retrying(func() error {
@@ -136,7 +136,7 @@ func (x *exchange) listOffsets(name string, partitions []int32, timestamp int64)
 // fromPartition is fromKafka for the error of a partition that is read.
 func fromPartition(index int32, code int16) error {
 	err := fromKafka(code, nil)
-	if passing(statusOf(err)) {
+	if retriable(statusOf(err)) {
 		return Refuse(statusOf(err), "partition %d can't be read now (%s): try again", index, kerr.TypedErrorForCode(code).Message)
 	}
 	return err

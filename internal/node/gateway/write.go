@@ -64,7 +64,7 @@ func (x *exchange) write(in *input) ([]outcome, error) {
 	for i := 0; i < len(rounds) && !w.failed; i++ {
 		w.send(rounds[i], deadline)
 	}
-	return w.outcomes, verdict(w.outcomes)
+	return w.outcomes, writeError(w.outcomes)
 }
 
 // ledPartition draws the partition for the records without keys, if possible one that has a leader.
@@ -128,8 +128,8 @@ func (w *writing) send(round []*batch, deadline time.Time) {
 			w.fail(b.members, fromChange(got.ErrorCode, got.ErrorMessage))
 			continue
 		}
-		for place, member := range b.members {
-			w.outcomes[member] = outcome{Partition: b.index, Offset: new(got.BaseOffset + int64(place))}
+		for offsetDelta, member := range b.members {
+			w.outcomes[member] = outcome{Partition: b.index, Offset: new(got.BaseOffset + int64(offsetDelta))}
 		}
 	}
 }
@@ -150,7 +150,7 @@ func (w *writing) produce(round []*batch, deadline time.Time) (*kmsg.ProduceResp
 
 // writeError returns the error of a whole write. Every status but 200 and 504 guarantees that nothing was
 // written.
-func verdict(outcomes []outcome) error {
+func writeError(outcomes []outcome) error {
 	first, changed := -1, false
 	for i, o := range outcomes {
 		changed = changed || o.refusal == nil || o.status == http.StatusGatewayTimeout

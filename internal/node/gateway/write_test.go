@@ -30,7 +30,7 @@ func TestOnly200And504LeaveChanges(t *testing.T) {
 				results[i].refusal = outcomes[i].refusal
 			}
 		}
-		if write, settle := statusOf(verdict(outcomes)), statusOf(settledVerdict(results)); write != c.write || settle != c.settle {
+		if write, settle := statusOf(writeError(outcomes)), statusOf(settleError(results)); write != c.write || settle != c.settle {
 			t.Errorf("%v: a write has %d, and receipts have %d", c.each, write, settle)
 		}
 	}
@@ -81,16 +81,16 @@ func TestAJSONKeyHasOneSpelling(t *testing.T) {
 }
 
 func TestOneClientLeavesMemoryToOthers(t *testing.T) {
-	r := newRoom()
+	r := newBudget()
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	first, second, other := r.enter("a"), r.enter("a"), r.enter("b")
 	for i, c := range []struct {
-		by   *portion
+		by   *reservation
 		size int
 		want error
 	}{
-		{&first, roomBytes, nil}, {&second, pageBytes, errNoRoom}, {&second, freeBytes, nil}, {&other, maxBody, nil}, {&other, maxBody + 1, errNoRoom},
+		{&first, budgetBytes, nil}, {&second, pageBytes, errBudgetExhausted}, {&second, freeBytes, nil}, {&other, maxBody, nil}, {&other, maxBody + 1, errBudgetExhausted},
 	} {
 		if err := c.by.need(ended, c.size); err != c.want {
 			t.Errorf("step %d: %v", i, err)

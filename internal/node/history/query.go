@@ -16,7 +16,7 @@ const (
 	// settle is how long nodes may take for a sample, including the difference of their clocks.
 	settle = 5 * time.Second
 	// queryTimeout is how long a query waits for a node.
-	patience = 2 * time.Second
+	queryTimeout = 2 * time.Second
 )
 
 // Query asks for the sum of some topics' traffic, or for a group's lag in them.
@@ -95,7 +95,7 @@ func (r *Recorder) HandleCall(body []byte) ([]byte, error) {
 // Gather queries the nodes through call (rpc.MethodHistory) and sums the responses. lacking lists the nodes
 // that did not respond, or whose history is shorter than that of the others.
 func Gather(ctx context.Context, q Query, nodes []int32, call func(context.Context, int32, []byte) ([]byte, error)) (all Answer, lacking []int32) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	question, _ := json.Marshal(q) // encoding strings and a current time can't fail
 	answers := make([]*Answer, len(nodes))

@@ -66,7 +66,7 @@ type guard struct {
 	identities Identities
 	audit      *auth.Audit
 	hosts      []string
-	refuses    func() Proofs
+	refuses    func() AuthMethods
 	checking   chan struct{} // a semaphore: one password check at a time, because each costs milliseconds of CPU
 }
 
@@ -94,9 +94,9 @@ func (r *refusal) challenge(w http.ResponseWriter) {
 var ErrNotReady error = &refusal{http.StatusServiceUnavailable, "the node does not know the cluster's users yet: try again later, or use a client certificate"}
 
 var (
-	errNobody = &refusal{http.StatusUnauthorized, "this needs a client certificate signed by the cluster's CA (chronik " +
+	errUnauthenticated = &refusal{http.StatusUnauthorized, "this needs a client certificate signed by the cluster's CA (chronik " +
 		"cert client), or the name and password of a user"}
-	errRemote = &refusal{http.StatusUnauthorized, errNobody.text + ", or a direct request to localhost from the node's machine, not through a proxy"}
+	errRemote = &refusal{http.StatusUnauthorized, errUnauthenticated.text + ", or a direct request to localhost from the node's machine, not through a proxy"}
 	errPlain  = &refusal{http.StatusForbidden, "this needs https, and a client certificate signed by the cluster's CA " +
 		"(chronik cert client) or the name and password of a user"}
 	errAdmins = &refusal{http.StatusForbidden, "only super users may read this (super.users)"}
@@ -107,7 +107,7 @@ var (
 func (g *guard) only(a Access, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
-		case a == Everyone && g.misled(r):
+		case a == Everyone && g.rebindingRisk(r):
 			answer(w, errHost)
 			return
 		case a == Everyone, a.local() && isLocal(r):
@@ -115,7 +115,7 @@ func (g *guard) only(a Access, next http.Handler) http.Handler {
 			return
 		}
 		who, err := g.identify(r)
-		if a.local() && errors.Is(err, errNobody) {
+		if a.local() && errors.Is(err, errUnauthenticated) {
 			err = errRemote
 		}
 		what := g.attempt(who, r)
@@ -137,7 +137,7 @@ func (g *guard) only(a Access, next http.Handler) http.Handler {
 // credentials, so only a wrong password is audited as a failed authentication.
 func (g *guard) may(a Access, r *http.Request) bool {
 	if a == Everyone {
-		return !g.misled(r)
+		return !g.rebindingRisk(r)
 	}
 	if a.local() && isLocal(r) {
 		return true
@@ -191,7 +191,7 @@ func (g *guard) identify(r *http.Request) (auth.Principal, error) {
 			return who, nil
 		}
 	}
-	return "", errNobody
+	return "", errUnauthenticated
 }
 
 // check checks a password, after those of other clients.

@@ -15,7 +15,7 @@ type Console interface {
 }
 
 // AuthMethods is a set of authentication methods.
-type Proofs struct{ Certificates, Passwords, Tokens bool }
+type AuthMethods struct{ Certificates, Passwords, Tokens bool }
 
 // Visitor is a client that requests a page of the console, as far as the connection identifies it.
 type Visitor struct {
@@ -50,7 +50,7 @@ func (g *guard) console(access Access, crowded func() bool, next Console) http.H
 		secure := secureOf(r)
 		direct := isLocal(r)
 		v := &Visitor{Secure: secure != nil || direct, Encrypted: secure != nil || r.Header.Get("X-Forwarded-Proto") == "https"}
-		var refuses Proofs
+		var refuses AuthMethods
 		if g.refuses != nil {
 			refuses = g.refuses()
 		}
@@ -62,13 +62,13 @@ func (g *guard) console(access Access, crowded func() bool, next Console) http.H
 		if secure != nil {
 			v.Protocol = config.SSL
 		}
-		if err := g.proven(v, r, refuses); err != nil {
+		if err := g.authenticate(v, r, refuses); err != nil {
 			g.audit.LoginRefused(g.attempt("", r), err.Error())
 			said := refusalOf(err)
 			http.Error(w, said.text, said.status)
 			return
 		}
-		if v.Certificate == "" && access == Everyone && g.misled(r) {
+		if v.Certificate == "" && access == Everyone && g.rebindingRisk(r) {
 			answer(w, errHost)
 			return
 		}
@@ -95,7 +95,7 @@ var errNoTokens = &refusal{http.StatusForbidden, "no Kafka listener of this node
 
 // authenticate identifies the visitor by a token or a certificate. The token takes precedence, because an
 // authenticating proxy forwards its users' tokens but presents its own certificate.
-func (g *guard) proven(v *Visitor, r *http.Request, refuses Proofs) error {
+func (g *guard) authenticate(v *Visitor, r *http.Request, refuses AuthMethods) error {
 	how, secure := "certificate", secureOf(r)
 	if token, ok := bearer(r); ok {
 		if secure == nil && !overLoopback(r) {

@@ -11,18 +11,18 @@ import (
 
 // gatewayHandler gives each connection its gateway.Conn, and identifies its clients.
 type gatewayHandler struct {
-	*door
+	*apiListener
 	gateway *gateway.Gateway
 	conns   sync.Map // *gateway.Conn by net.Conn
 }
 
 // StartGateway serves records and jobs until Close.
 func StartGateway(cfg APIConfig, g *gateway.Gateway) (*Server, error) {
-	d, err := openDoor(cfg, config.HTTPPort, "HTTP gateway", config.HTTPConnections)
+	d, err := listenAPI(cfg, config.HTTPPort, "HTTP gateway", config.HTTPConnections)
 	if err != nil {
 		return nil, err
 	}
-	h := &gatewayHandler{door: d, gateway: g}
+	h := &gatewayHandler{apiListener: d, gateway: g}
 	d.server.connState = h.follow
 	return serve(d.server, d.ln, d.guard, h), nil
 }

@@ -52,7 +52,7 @@ type Config struct {
 	ConsoleAccess Access
 	// ConsoleRefuses returns the authentication methods that are valid for metrics and profiles only. It may be
 	// nil.
-	ConsoleRefuses func() Proofs
+	ConsoleRefuses func() AuthMethods
 	// Identities and Audit are needed unless both are for everyone.
 	Identities Identities
 	Audit      *auth.Audit

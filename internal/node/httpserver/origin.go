@@ -73,7 +73,7 @@ func (g *guard) knowsHost(host string) bool {
 // rebindingRisk reports whether a browser asks for a host that the node does not know. A foreign web page can
 // have its own name resolve to this node (DNS rebinding), and could then read the pages that need no
 // authentication. Other programs may use any name, for example Prometheus the name of a load balancer.
-func (g *guard) misled(r *http.Request) bool {
+func (g *guard) rebindingRisk(r *http.Request) bool {
 	_, browser := r.Header["Accept-Language"]
 	return (browser || strings.HasPrefix(r.UserAgent(), "Mozilla/")) && !g.knowsHost(r.Host)
 }

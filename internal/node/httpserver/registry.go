@@ -22,20 +22,20 @@ type RegistryConfig struct {
 
 // registryHandler bounds the requests of the registry's clients.
 type registryHandler struct {
-	*door
+	*apiListener
 	registry *registry.Registry
-	room     room
+	budget   budget
 }
 
 // StartRegistry serves the REST API of the schema registry until Close.
 func StartRegistry(cfg RegistryConfig) (*Server, error) {
-	d, err := openDoor(cfg.APIConfig, config.RegistryPort, "schema registry", config.RegistryConnections)
+	d, err := listenAPI(cfg.APIConfig, config.RegistryPort, "schema registry", config.RegistryConnections)
 	if err != nil {
 		return nil, err
 	}
 	h := &registryHandler{
-		door: d, registry: cfg.Registry,
-		room: room{turns: registry.Turns{Clock: clock.System{}, Total: largeAtOnce, PerUser: largeAtOnce / 2}},
+		apiListener: d, registry: cfg.Registry,
+		budget: budget{turns: registry.Turns{Clock: clock.System{}, Total: largeAtOnce, PerUser: largeAtOnce / 2}},
 	}
 	return serve(d.server, d.ln, d.guard, h), nil
 }
@@ -52,7 +52,7 @@ func (h *registryHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	may := registry.Permissions{Principal: v.principal(), Host: auth.HostOf(v.Remote), Policy: policy, Audit: h.Audit}
-	own := &portion{room: &h.room, w: w, r: r, user: may.User()}
+	own := &reservation{budget: &h.budget, w: w, r: r, user: may.User()}
 	defer own.release()
 	req := registry.Request{Method: r.Method, Path: r.URL.EscapedPath(), Query: r.URL.RawQuery}
 	if r.ContentLength != 0 {

@@ -26,7 +26,7 @@ type Partition interface {
 	LogStart() int64
 	HighWatermark() int64
 	// ReadVerified reads committed, checked batches from offset on, below limit.
-	ReadSound(offset, limit int64, maxBytes int) ([]byte, error)
+	ReadVerified(offset, limit int64, maxBytes int) ([]byte, error)
 	// SegmentConfig returns the topic's configuration of segments as it is at the moment.
 	SegmentConfig() segment.Config
 	// TakeSlot takes one of the node's slots for catching up. If it returns false, Stage is

@@ -81,7 +81,7 @@ func (r *replica) log() *store.Generation {
 func (r *replica) LogStart() int64      { return r.start }
 func (r *replica) HighWatermark() int64 { return r.log().State().End }
 
-func (r *replica) ReadSound(offset, limit int64, maxBytes int) (b []byte, err error) {
+func (r *replica) ReadVerified(offset, limit int64, maxBytes int) (b []byte, err error) {
 	if r.damaged {
 		return nil, errors.New("damaged")
 	}
@@ -161,7 +161,7 @@ func (r *replica) append(n int) {
 			r.t.Fatal(err)
 		}
 		record.SetOffset(batch, r.log().State().End, 1)
-		if err := r.log().Append(batch, extent.Place{}, false); err != nil {
+		if err := r.log().Append(batch, extent.Location{}, false); err != nil {
 			r.t.Fatal(err)
 		}
 	}
@@ -195,8 +195,8 @@ func (r *replica) equals(other *replica, from int64) {
 		r.t.Fatalf("the log ends at %d, not at %d", r.HighWatermark(), end)
 	}
 	for off := from; off < end; off++ {
-		a, errA := r.ReadSound(off, off+1, 0)
-		b, errB := other.ReadSound(off, off+1, 0)
+		a, errA := r.ReadVerified(off, off+1, 0)
+		b, errB := other.ReadVerified(off, off+1, 0)
 		if errA != nil || errB != nil || len(a) == 0 || !bytes.Equal(a, b) {
 			r.t.Fatalf("offset %d differs: %d bytes, %v; %d bytes, %v", off, len(a), errA, len(b), errB)
 		}

@@ -56,13 +56,13 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 //
 // Requests name offsets, never byte positions: segments roll differently on every replica.
 const (
-	requestVersion = 1
-	stateVersion   = 2 // a request for bytes of a state
-	chunkVersion   = 2
-	requestSize    = 32
-	stateSize      = requestSize + 8
-	chunkHeader    = 56
-	chunkSum       = chunkHeader - 4
+	requestVersion      = 1
+	stateVersion        = 2 // a request for bytes of a state
+	chunkVersion        = 2
+	requestSize         = 32
+	stateSize           = requestSize + 8
+	chunkHeader         = 56
+	chunkChecksumOffset = chunkHeader - 4
 )
 
 const (
@@ -186,7 +186,7 @@ func DecodeChunk(b []byte) (Chunk, error) {
 	if len(b) < chunkHeader || b[0] != chunkVersion {
 		return Chunk{}, fmt.Errorf("%w: chunk of %d bytes", ErrMalformed, len(b))
 	}
-	if be.Uint32(b[chunkSum:]) != crc32.Update(crc32.Checksum(b[:chunkSum], castagnoli), castagnoli, b[chunkHeader:]) {
+	if be.Uint32(b[chunkChecksumOffset:]) != crc32.Update(crc32.Checksum(b[:chunkChecksumOffset], castagnoli), castagnoli, b[chunkHeader:]) {
 		return Chunk{}, fmt.Errorf("%w: chunk CRC", ErrMalformed)
 	}
 	c := Chunk{

@@ -309,7 +309,7 @@ func (s *Server) read(r *Request, throttled bool) (c Chunk, next int64) {
 	next = r.From
 	read := s.cfg.Store.Acquire()
 	s.cfg.Store.Release()
-	batches, err := s.cfg.Partition.ReadSound(r.From, to, size)
+	batches, err := s.cfg.Partition.ReadVerified(r.From, to, size)
 	if err == nil && len(batches) == 0 && read != nil && to > read.State().Holes {
 		batches = s.batchAcross(r.From, to)
 	}
@@ -341,7 +341,7 @@ func (s *Server) read(r *Request, throttled bool) (c Chunk, next int64) {
 // batchAcross returns the batch that holds the offsets from and to, if there is one. It shows a
 // replica whose file ends at to that the two have different records.
 func (s *Server) batchAcross(from, to int64) []byte {
-	b, _ := s.cfg.Partition.ReadSound(from, s.cfg.Partition.HighWatermark(), 1)
+	b, _ := s.cfg.Partition.ReadVerified(from, s.cfg.Partition.HighWatermark(), 1)
 	if h, err := record.ParseHeader(b); err != nil || h.BaseOffset > from || h.LastOffset() < to {
 		return nil
 	}

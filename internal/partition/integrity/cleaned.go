@@ -234,7 +234,7 @@ func (c *Cleaned) answer(term, round uint64, saved bool) (to int64, ok bool) {
 	}
 	// During a pause a reader may hold records that the last pass has removed since. A repair must
 	// find their tombstones on the other replicas.
-	busy = busy || c.health.Unfit() || c.cfg.Partition.CompactionPaused()
+	busy = busy || c.health.Ineligible() || c.cfg.Partition.CompactionPaused()
 	if !saved { // also if asked again later: a repair from a removed replica may lie in between
 		busy = true
 	}

@@ -16,9 +16,9 @@ const maxOffset = int64(1) << 62
 // flagged. The log alone decides what is corrupt. Health is safe for concurrent use, and its lock
 // is never held across I/O.
 type Health struct {
-	cfg      *Config
-	unfit    atomic.Bool // the field damage is not empty
-	diverged atomic.Bool
+	cfg        *Config
+	ineligible atomic.Bool // the field damage is not empty
+	diverged   atomic.Bool
 
 	mu      sync.Mutex
 	log     *segment.Log // the one in use
@@ -31,7 +31,7 @@ func NewHealth(cfg *Config) *Health { return &Health{cfg: cfg} }
 
 // Ineligible says that some records are corrupt, which keeps this replica from leading and from
 // serving as a follower.
-func (h *Health) Unfit() bool { return h.unfit.Load() }
+func (h *Health) Ineligible() bool { return h.ineligible.Load() }
 
 // Diverged says that some records differ from those of the other replicas, so that nothing is
 // served from here.
@@ -81,7 +81,7 @@ func (h *Health) Registered() {
 // announce passes a change on. mu is held, so that Raft gets the changes in their order.
 func (h *Health) announce() {
 	if r := h.cfg.Partition.Raft(); r != nil {
-		r.SetUnfit(h.Unfit())
+		r.SetIneligible(h.Ineligible())
 	}
 	h.cfg.Partition.Schedule(Repair, 0)
 }
@@ -116,7 +116,7 @@ func (h *Health) update() (changed bool) {
 	}
 	h.damage, h.changes = list, h.changes+1
 	h.diverged.Store(len(list) > 0 && list[0].Diverged)
-	h.unfit.Store(len(list) > 0)
+	h.ineligible.Store(len(list) > 0)
 	h.announce()
 	return true
 }

@@ -66,7 +66,7 @@ type Replica interface {
 	// MemberIDs returns the replicas in Raft's own configuration. Peers follows the metadata.
 	MemberIDs() []uint64
 	// SetIneligible sets whether the replica is ineligible to lead.
-	SetUnfit(unfit bool)
+	SetIneligible(ineligible bool)
 	// StepDown ends this replica's leadership, if it leads and an intact one could.
 	StepDown()
 }

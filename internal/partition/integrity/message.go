@@ -22,13 +22,13 @@ const (
 	// its own.
 	CompareRange
 	// RangeChecksum: a follower's checksum of its records of [From, To).
-	RangeSum
+	RangeChecksum
 	// RangeDiffers: the leader has determined that the follower's records in [From, To) differ from
 	// those of the Raft group.
 	RangeDiffers
 	// AdoptChecksum: the follower's records are right, but its running checksum is not. Sum is the
 	// difference.
-	AdoptSum
+	AdoptChecksum
 	// AskCleaned: the leader asks up to which offset a replica has compacted. From is the offset up
 	// to which all replicas have, To the number of the round, and Sum the leader's term. The
 	// index of its one point is the leader's multiraft.Status.ConfIndex.

@@ -13,7 +13,7 @@ import (
 )
 
 // maxQuestions is how many of the leader's checksum requests a follower queues.
-const maxQuestions = 2 * maxStretches
+const maxQuestions = 2 * maxRangeChecks
 
 // ConsistencyChecker compares a partition's replicas while they run. The leader leads both
 // comparisons:
@@ -30,7 +30,7 @@ const maxQuestions = 2 * maxStretches
 // offsets differ (search). A majority of all replicas, learners included, decides which one is
 // wrong. With only two replicas the leader wins, and an error is logged. Without a majority nothing
 // is decided, and the next pass compares again.
-type Prover struct {
+type ConsistencyChecker struct {
 	cfg     *Config
 	health  *Health
 	Cleaned Cleaned
@@ -40,16 +40,16 @@ type Prover struct {
 	expected atomic.Bool // expecting is not empty
 
 	// mu is taken after the lock of the applied state.
-	mu        sync.Mutex
-	recent    recentPoints
-	toldAt    uint64    // applied index at which this leader sent its points last
-	expecting []Point   // a leader's points at indexes that this follower has yet to apply
-	expectsOf uint64    // that leader's term
-	questions []request // a leader's ranges that are to be read
-	adopt     *Message  // a leader's correction of the running checksum
-	stretches []stretch
-	waiting   []scrubbedRange // queued until rangeChecks has a free slot
-	search    *search
+	mu          sync.Mutex
+	recent      recentPoints
+	toldAt      uint64    // applied index at which this leader sent its points last
+	expecting   []Point   // a leader's points at indexes that this follower has yet to apply
+	expectsOf   uint64    // that leader's term
+	questions   []request // a leader's ranges that are to be read
+	adopt       *Message  // a leader's correction of the running checksum
+	rangeChecks []rangeCheck
+	waiting     []scrubbedRange // queued until rangeChecks has a free slot
+	search      *search
 
 	unexplained map[int32]unexplained // by node
 }
@@ -60,14 +60,14 @@ type request struct {
 }
 
 // NewConsistencyChecker returns a checker that reports divergence to health.
-func NewProver(cfg *Config, health *Health) *Prover {
-	return &Prover{cfg: cfg, health: health, Cleaned: Cleaned{cfg: cfg, health: health}}
+func NewConsistencyChecker(cfg *Config, health *Health) *ConsistencyChecker {
+	return &ConsistencyChecker{cfg: cfg, health: health, Cleaned: Cleaned{cfg: cfg, health: health}}
 }
 
 // TellFollowers has the next step tell the followers the applied checksums, and says whether any
 // entry was applied since the last time. It takes no lock: the manager calls it with its own held,
 // which others take while they hold the checker's.
-func (x *Prover) TellFollowers() bool {
+func (x *ConsistencyChecker) TellFollowers() bool {
 	if !x.applied.Swap(false) {
 		return false
 	}
@@ -76,7 +76,7 @@ func (x *Prover) TellFollowers() bool {
 }
 
 // NoteApplied is told of the applied state after each entry, with the state locked.
-func (x *Prover) NoteApplied(at Point) {
+func (x *ConsistencyChecker) NoteApplied(at Point) {
 	x.applied.Store(true)
 	keep := at.Index%pointSteps[0] == 0
 	if !keep && !x.expected.Load() {
@@ -91,7 +91,7 @@ func (x *Prover) NoteApplied(at Point) {
 }
 
 // compareExpected compares the leader's point for at's index, if it has told one. mu is held.
-func (x *Prover) compareExpected(at Point) {
+func (x *ConsistencyChecker) compareExpected(at Point) {
 	i := slices.IndexFunc(x.expecting, func(p Point) bool { return p.Index == at.Index })
 	if i < 0 {
 		return
@@ -106,7 +106,7 @@ func (x *Prover) compareExpected(at Point) {
 
 // compare is a follower's comparison of the leader's point with its own. mu is held, and the
 // applied state may be locked.
-func (x *Prover) compare(leaders, own Point) {
+func (x *ConsistencyChecker) compare(leaders, own Point) {
 	// Checksums that were counted from different origins can't be compared. The search that the
 	// leader starts then compares the records themselves, and has this replica take over the
 	// leader's checksum.
@@ -135,7 +135,7 @@ func (c *Config) tellLeader(m Message) {
 }
 
 // tellAll sends a message to all other replicas and returns their ids.
-func (x *Prover) tellAll(m Message) (told []uint64) {
+func (x *ConsistencyChecker) tellAll(m Message) (told []uint64) {
 	r := x.cfg.Partition.Raft()
 	if r == nil {
 		return nil
@@ -150,7 +150,7 @@ func (x *Prover) tellAll(m Message) (told []uint64) {
 
 // Receive takes a message from another replica. It runs on the raft shard, so that it reads no
 // disk.
-func (x *Prover) Receive(body []byte, from multiraft.Peer) {
+func (x *ConsistencyChecker) Receive(body []byte, from multiraft.Peer) {
 	m, err := DecodeMessage(body)
 	if err != nil {
 		x.cfg.Logger.Warn("dropping a malformed consistency check message", "from", from.Node, "error", err)
@@ -168,18 +168,18 @@ func (x *Prover) Receive(body []byte, from multiraft.Peer) {
 	}
 }
 
-func (x *Prover) receiveAsLeader(m Message, from multiraft.Peer) {
+func (x *ConsistencyChecker) receiveAsLeader(m Message, from multiraft.Peer) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	switch m.Kind {
 	case PointDiffers:
 		x.beginSearch(m, from)
-	case RangeSum:
-		x.takeSum(m, from)
+	case RangeChecksum:
+		x.takeChecksum(m, from)
 	}
 }
 
-func (x *Prover) receiveAsFollower(m Message, from multiraft.Peer) {
+func (x *ConsistencyChecker) receiveAsFollower(m Message, from multiraft.Peer) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	switch m.Kind {
@@ -192,14 +192,14 @@ func (x *Prover) receiveAsFollower(m Message, from multiraft.Peer) {
 		}
 	case RangeDiffers:
 		x.reportDiverged(m.To)
-	case AdoptSum:
+	case AdoptChecksum:
 		x.adopt = &m
 		x.cfg.Partition.Schedule(Prove, 0)
 	}
 }
 
 // reportDiverged reports that some records below the offset to are not those of the Raft group.
-func (x *Prover) reportDiverged(to int64) {
+func (x *ConsistencyChecker) reportDiverged(to int64) {
 	if to > x.cfg.Partition.LogStart() {
 		x.health.MarkDiverged()
 	}
@@ -207,7 +207,7 @@ func (x *Prover) reportDiverged(to int64) {
 
 // takePoints compares a leader's points with this replica's, and keeps those that it has yet to
 // reach. mu is held.
-func (x *Prover) takePoints(points []Point) {
+func (x *ConsistencyChecker) takePoints(points []Point) {
 	x.expecting, x.expectsOf = x.expecting[:0], x.cfg.Partition.Raft().Status().Term
 	for _, leaders := range points {
 		if own, ok := x.recent.at(leaders.Index); ok {
@@ -224,9 +224,9 @@ func (x *Prover) takePoints(points []Point) {
 
 // Step does one unit of work: it responds to a checksum request, sends the applied checksums to the
 // followers, or advances a search. It reports whether more work is ready.
-func (x *Prover) Step() (more bool) {
+func (x *ConsistencyChecker) Step() (more bool) {
 	now := x.cfg.Node.Clock.Now()
-	x.adoptSum()
+	x.adoptChecksum()
 	x.Cleaned.step()
 	var at Point
 	var question *request
@@ -246,7 +246,7 @@ func (x *Prover) Step() (more bool) {
 		x.answer(question)
 	}
 	if x.cfg.Partition.Leading() != 0 {
-		x.expireStretches(now)
+		x.expireRangeChecks(now)
 		x.tellPoints(at)
 		more = x.advanceSearch(now) || more
 		x.mu.Lock()
@@ -255,20 +255,20 @@ func (x *Prover) Step() (more bool) {
 		return more
 	}
 	x.mu.Lock()
-	x.stretches, x.waiting, x.search, x.unexplained = nil, nil, nil, nil
+	x.rangeChecks, x.waiting, x.search, x.unexplained = nil, nil, nil, nil
 	x.mu.Unlock()
 	return more
 }
 
 // answer reads the records that a leader asks for, and sends it their checksum. It can't compute
 // the checksum if a record is unreadable, or if compaction may have changed the range here.
-func (x *Prover) answer(q *request) {
-	sum, to, err := x.sumOnDisk(q.m.From, q.m.To, maxOffset)
+func (x *ConsistencyChecker) answer(q *request) {
+	sum, to, err := x.checksumOnDisk(q.m.From, q.m.To, maxOffset)
 	if errors.Is(err, errOtherEnd) { // the leader's last batch ends there, so the records differ
 		sum, to, err = sum+1, q.m.To, nil
 	}
 	unable := err != nil || to != q.m.To || q.m.From < x.compactedBelow()
-	m := Message{Kind: RangeSum, From: q.m.From, To: q.m.To, Sum: sum, Unable: unable}
+	m := Message{Kind: RangeChecksum, From: q.m.From, To: q.m.To, Sum: sum, Unable: unable}
 	q.from.Send(transport.KindProof, m.Encode())
 }
 
@@ -279,7 +279,7 @@ var (
 
 // checksumOnDisk adds up the checksums of the batches of [from, to), about most bytes of them. next
 // is the offset up to which it got. Corruption is reported, and returned as an error.
-func (x *Prover) sumOnDisk(from, to, most int64) (sum uint64, next int64, err error) {
+func (x *ConsistencyChecker) checksumOnDisk(from, to, most int64) (sum uint64, next int64, err error) {
 	next = from
 	if to > x.cfg.Partition.HighWatermark() || from < x.cfg.Partition.LogStart() {
 		return 0, from, errRange
@@ -310,7 +310,7 @@ func (x *Prover) sumOnDisk(from, to, most int64) (sum uint64, next int64, err er
 
 // compactedBelow returns the offset below which this replica's batches may differ from the applied
 // ones. The caller must not have acquired the store's generation.
-func (x *Prover) compactedBelow() (below int64) {
+func (x *ConsistencyChecker) compactedBelow() (below int64) {
 	below = maxOffset // if the store is closed
 	_ = x.cfg.Store.With(func(l *segment.Log) error {
 		below = l.State().Holes
@@ -321,7 +321,7 @@ func (x *Prover) compactedBelow() (below int64) {
 
 // tellPoints sends the followers this leader's current point and some recent ones, if TellFollowers
 // has asked for it and anything was applied since the last time.
-func (x *Prover) tellPoints(at Point) {
+func (x *ConsistencyChecker) tellPoints(at Point) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if !x.tellDue.Load() || x.toldAt == at.Index {
@@ -340,7 +340,7 @@ func (x *Prover) tellPoints(at Point) {
 
 // adoptChecksum corrects the running checksum, after the leader has found this replica's records
 // equal to its own.
-func (x *Prover) adoptSum() {
+func (x *ConsistencyChecker) adoptChecksum() {
 	var m *Message
 	x.cfg.Partition.Applied(func(at *Point) {
 		x.mu.Lock()
@@ -363,9 +363,9 @@ func (x *Prover) adoptSum() {
 
 // Scrubbed takes the range that a scrubber has read of this partition: a leader has the followers
 // compare it. The caller must not have acquired the store's generation.
-func (x *Prover) Scrubbed(out *segment.Scrubbed) {
+func (x *ConsistencyChecker) Scrubbed(out *segment.Scrubbed) {
 	p := x.cfg.Partition
-	if p.Leading() == 0 || x.health.Unfit() || out.To > p.HighWatermark() {
+	if p.Leading() == 0 || x.health.Ineligible() || out.To > p.HighWatermark() {
 		return
 	}
 	read := scrubbedRange{from: max(out.From, p.LogStart(), x.compactedBelow()), to: out.To, sum: out.Sum, bytes: out.Bytes}
@@ -374,7 +374,7 @@ func (x *Prover) Scrubbed(out *segment.Scrubbed) {
 	}
 	if read.from > out.From || out.Damage != nil { // the checksum is not that of the range
 		var err error
-		if read.sum, _, err = x.sumOnDisk(read.from, read.to, maxOffset); err != nil || read.from < x.compactedBelow() {
+		if read.sum, _, err = x.checksumOnDisk(read.from, read.to, maxOffset); err != nil || read.from < x.compactedBelow() {
 			return
 		}
 	}

@@ -16,9 +16,9 @@ var ErrAhead = errors.New("partition: the scrubber is ahead of the followers")
 // Scrub is one pass over a partition's records on disk. It reports the corruption that it finds,
 // and has replicas compare the ranges that it reads.
 type Scrub struct {
-	cfg    *Config
-	health *Health
-	prover *Prover
+	cfg     *Config
+	health  *Health
+	checker *ConsistencyChecker
 
 	gen      *store.Generation // that segments reads
 	segments *segment.Scrubber
@@ -26,8 +26,8 @@ type Scrub struct {
 }
 
 // NewScrub begins a pass. One caller at a time may use it.
-func NewScrub(health *Health, prover *Prover) *Scrub {
-	return &Scrub{cfg: health.cfg, health: health, prover: prover}
+func NewScrub(health *Health, checker *ConsistencyChecker) *Scrub {
+	return &Scrub{cfg: health.cfg, health: health, checker: checker}
 }
 
 // Step reads about most bytes. If the partition is closed, the pass is done. So it is after a full
@@ -35,14 +35,14 @@ func NewScrub(health *Health, prover *Prover) *Scrub {
 // After an error the pass goes on with the next segment, so that one bad file hides no corruption
 // in later ones. The pass's last step returns its first error.
 func (s *Scrub) Step(most int64) (out segment.Scrubbed, err error) {
-	if s.prover.crowded() {
+	if s.checker.backlogged() {
 		return out, ErrAhead
 	}
 	if out, err = s.read(most); err != nil {
 		s.failed = cmp.Or(s.failed, err)
 		return out, nil
 	}
-	s.prover.Scrubbed(&out)
+	s.checker.Scrubbed(&out)
 	if out.Done {
 		return out, s.failed
 	}

@@ -10,22 +10,22 @@ import (
 
 const (
 	// maxRangeChecks is how many ranges a leader compares concurrently.
-	maxStretches = 8
+	maxRangeChecks = 8
 	// rangeCheckTimeout is how long it waits for the responses about one range.
-	stretchLife = 10 * time.Second
+	rangeCheckTimeout = 10 * time.Second
 	// rangeCheckBytes is how much a search reads of its own segments for one comparison.
-	stretchBytes = 256 << 10
+	rangeCheckBytes = 256 << 10
 	// maxWaiting is how many scrubbed ranges may wait for their comparison.
 	maxWaiting = 256
 	// scrubWaitTimeout is how long the scrubber then waits for an answer. After that it reads on,
 	// and the ranges that do not fit into the queue are left to the next pass.
-	scrubPatience = 2 * time.Second
+	scrubWaitTimeout = 2 * time.Second
 	// maxSearchPause is the longest time between two searches for the same difference.
 	maxSearchPause = time.Hour
 )
 
 // rangeCheck is an offset range for which a leader collects the followers' checksums.
-type stretch struct {
+type rangeCheck struct {
 	from, to int64
 	sum      uint64            // the leader's
 	answers  map[uint64]uint64 // checksums by replica id
@@ -62,7 +62,7 @@ type unexplained struct {
 
 // beginSearch searches for the difference that a follower reports, unless a search is under way or
 // has just failed to explain it. mu is held.
-func (x *Prover) beginSearch(m Message, from multiraft.Peer) {
+func (x *ConsistencyChecker) beginSearch(m Message, from multiraft.Peer) {
 	last := x.unexplained[from.Node]
 	if x.search != nil || last.lacks == m.Sum && x.cfg.Node.Clock.Now().Before(last.retry) {
 		return
@@ -73,7 +73,7 @@ func (x *Prover) beginSearch(m Message, from multiraft.Peer) {
 }
 
 // putOffSearch doubles the pause before q is repeated. mu is held.
-func (x *Prover) putOffSearch(q *search) {
+func (x *ConsistencyChecker) putOffSearch(q *search) {
 	now := x.cfg.Node.Clock.Now()
 	u, ok := x.unexplained[q.replica.Node]
 	if !ok || u.lacks != q.lacks {
@@ -88,16 +88,16 @@ func (x *Prover) putOffSearch(q *search) {
 
 // startRangeCheck asks the followers for their checksum of a range that this leader has just read.
 // It returns false if too many are under way. mu is held.
-func (x *Prover) compareStretch(from, to int64, sum uint64, now time.Time) bool {
-	if len(x.stretches) >= maxStretches {
+func (x *ConsistencyChecker) startRangeCheck(from, to int64, sum uint64, now time.Time) bool {
+	if len(x.rangeChecks) >= maxRangeChecks {
 		return false
 	}
 	asked := x.tellAll(Message{Kind: CompareRange, From: from, To: to, Sum: sum})
 	if len(asked) > 0 {
-		x.stretches = append(x.stretches, stretch{
-			from: from, to: to, sum: sum, answers: map[uint64]uint64{}, awaited: asked, others: x.otherReplicas(asked), expires: now.Add(stretchLife),
+		x.rangeChecks = append(x.rangeChecks, rangeCheck{
+			from: from, to: to, sum: sum, answers: map[uint64]uint64{}, awaited: asked, others: x.otherReplicas(asked), expires: now.Add(rangeCheckTimeout),
 		})
-		x.cfg.Partition.Schedule(Prove, stretchLife)
+		x.cfg.Partition.Schedule(Prove, rangeCheckTimeout)
 	}
 	return true
 }
@@ -105,7 +105,7 @@ func (x *Prover) compareStretch(from, to int64, sum uint64, now time.Time) bool 
 // otherReplicas returns the ids in known, in the metadata and in Raft's configuration, each once
 // and without this replica's. A majority is counted among all of them: the metadata may be old, and
 // a replica may be removed after its answer.
-func (x *Prover) otherReplicas(known []uint64) []uint64 {
+func (x *ConsistencyChecker) otherReplicas(known []uint64) []uint64 {
 	r := x.cfg.Partition.Raft()
 	ids := slices.Concat(known, r.MemberIDs())
 	for _, peer := range r.Peers() {
@@ -117,8 +117,8 @@ func (x *Prover) otherReplicas(known []uint64) []uint64 {
 
 // addWaiting queues a range for its comparison. It joins small ranges, because a scrubber reads
 // small files faster than followers answer. mu is held.
-func (x *Prover) addWaiting(r scrubbedRange) {
-	if n := len(x.waiting); n > 0 && x.waiting[n-1].to == r.from && x.waiting[n-1].bytes < stretchBytes {
+func (x *ConsistencyChecker) addWaiting(r scrubbedRange) {
+	if n := len(x.waiting); n > 0 && x.waiting[n-1].to == r.from && x.waiting[n-1].bytes < rangeCheckBytes {
 		last := &x.waiting[n-1]
 		last.to, last.sum, last.bytes = r.to, last.sum+r.sum, last.bytes+r.bytes
 	} else if n < maxWaiting {
@@ -127,9 +127,9 @@ func (x *Prover) addWaiting(r scrubbedRange) {
 }
 
 // compareWaiting starts comparing queued ranges until maxRangeChecks is reached. mu is held.
-func (x *Prover) compareWaiting(now time.Time) {
+func (x *ConsistencyChecker) compareWaiting(now time.Time) {
 	for i, r := range x.waiting {
-		if !x.compareStretch(r.from, r.to, r.sum, now) {
+		if !x.startRangeCheck(r.from, r.to, r.sum, now) {
 			x.waiting = slices.Delete(x.waiting, 0, i)
 			return
 		}
@@ -138,7 +138,7 @@ func (x *Prover) compareWaiting(now time.Time) {
 }
 
 // backlogged reports whether the queue of ranges is full, although the followers are responding.
-func (x *Prover) crowded() bool {
+func (x *ConsistencyChecker) backlogged() bool {
 	if x.cfg.Partition.Leading() == 0 {
 		return false
 	}
@@ -146,43 +146,43 @@ func (x *Prover) crowded() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.compareWaiting(now) // if ranges are left, rangeChecks is full
-	return len(x.waiting) == maxWaiting && x.stretches[0].expires.Sub(now) > stretchLife-scrubPatience
+	return len(x.waiting) == maxWaiting && x.rangeChecks[0].expires.Sub(now) > rangeCheckTimeout-scrubWaitTimeout
 }
 
 // takeChecksum records a follower's checksum, and evaluates the range once all have responded. A
 // follower responds twice if the scrubber and a search ask for the same range. mu is held.
-func (x *Prover) takeSum(m Message, from multiraft.Peer) {
-	i := slices.IndexFunc(x.stretches, func(s stretch) bool {
+func (x *ConsistencyChecker) takeChecksum(m Message, from multiraft.Peer) {
+	i := slices.IndexFunc(x.rangeChecks, func(s rangeCheck) bool {
 		return s.from == m.From && s.to == m.To && slices.Contains(s.awaited, from.Replica)
 	})
 	if i < 0 {
 		return
 	}
-	s := &x.stretches[i]
+	s := &x.rangeChecks[i]
 	s.awaited = slices.DeleteFunc(s.awaited, func(id uint64) bool { return id == from.Replica })
 	if !m.Unable {
 		s.answers[from.Replica] = m.Sum
 	}
 	if len(s.awaited) == 0 {
-		x.endStretch(i)
+		x.endRangeCheck(i)
 	}
 	x.cfg.Partition.Schedule(Prove, 0)
 }
 
-func (x *Prover) expireStretches(now time.Time) {
+func (x *ConsistencyChecker) expireRangeChecks(now time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for i := len(x.stretches) - 1; i >= 0; i-- {
-		if !now.Before(x.stretches[i].expires) {
-			x.endStretch(i)
+	for i := len(x.rangeChecks) - 1; i >= 0; i-- {
+		if !now.Before(x.rangeChecks[i].expires) {
+			x.endRangeCheck(i)
 		}
 	}
 }
 
 // endRangeCheck takes range i off the list and draws the conclusions from its answers. mu is held.
-func (x *Prover) endStretch(i int) {
-	s := x.stretches[i]
-	x.stretches = slices.Delete(x.stretches, i, i+1)
+func (x *ConsistencyChecker) endRangeCheck(i int) {
+	s := x.rangeChecks[i]
+	x.rangeChecks = slices.Delete(x.rangeChecks, i, i+1)
 	others := len(x.otherReplicas(s.others))
 	unequal := 0
 	for _, sum := range s.answers {
@@ -201,14 +201,14 @@ func (x *Prover) endStretch(i int) {
 		}
 	}
 	if unequal > 0 {
-		x.judge(&s, others+1)
+		x.resolveMismatch(&s, others+1)
 	}
 }
 
 // resolveMismatch decides which replicas have diverged in a range whose checksums differ: those
 // that disagree with a majority of all replicas, learners included. With only two replicas, the
 // leader wins.
-func (x *Prover) judge(s *stretch, replicas int) {
+func (x *ConsistencyChecker) resolveMismatch(s *rangeCheck, replicas int) {
 	majority, onlyTwo := replicas/2+1, replicas == 2
 	votes, outvoted := map[uint64]int{s.sum: 1}, false
 	for _, sum := range s.answers {
@@ -223,8 +223,8 @@ func (x *Prover) judge(s *stretch, replicas int) {
 		for _, peer := range x.cfg.Partition.Raft().Peers() {
 			if sum, ok := s.answers[peer.Replica]; ok && sum != s.sum {
 				x.cfg.Logger.Error("a follower's records differ from the group's: it fetches them again", "node", peer.Node, "from", s.from, "to", s.to)
-				verdict := Message{Kind: RangeDiffers, From: s.from, To: s.to}
-				peer.Send(transport.KindProof, verdict.Encode())
+				mismatch := Message{Kind: RangeDiffers, From: s.from, To: s.to}
+				peer.Send(transport.KindProof, mismatch.Encode())
 			}
 		}
 	case outvoted:
@@ -244,7 +244,7 @@ func (x *Prover) judge(s *stretch, replicas int) {
 //  2. Skip the range that this replica has compacted: no two replicas hold the same bytes there.
 //  3. Read the next range, without a lock.
 //  4. Ask the followers for their checksums of it.
-func (x *Prover) advanceSearch(now time.Time) (more bool) {
+func (x *ConsistencyChecker) advanceSearch(now time.Time) (more bool) {
 	q := x.currentSearch()
 	if q == nil {
 		return false
@@ -256,7 +256,7 @@ func (x *Prover) advanceSearch(now time.Time) (more bool) {
 		x.mu.Unlock()
 		return true
 	}
-	sum, next, err := x.sumOnDisk(q.next, q.to, stretchBytes)
+	sum, next, err := x.checksumOnDisk(q.next, q.to, rangeCheckBytes)
 	if q.next < x.compactedBelow() { // compacted during the read: the next step skips the range
 		return true
 	}
@@ -268,7 +268,7 @@ func (x *Prover) advanceSearch(now time.Time) (more bool) {
 		x.putOffSearch(q)
 		return false
 	}
-	if x.compareStretch(q.next, next, sum, now) {
+	if x.startRangeCheck(q.next, next, sum, now) {
 		q.next = next
 	} // else the scrubber's ranges have filled the list in the meantime, and this one is tried again
 	return true
@@ -276,16 +276,16 @@ func (x *Prover) advanceSearch(now time.Time) (more bool) {
 
 // currentSearch returns the search under way if it has a range to compare now, and ends it if all
 // of them were compared.
-func (x *Prover) currentSearch() *search {
+func (x *ConsistencyChecker) currentSearch() *search {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	q := x.search
 	switch {
 	case q == nil:
 		return nil
-	case q.next < q.to && len(x.stretches) < maxStretches:
+	case q.next < q.to && len(x.rangeChecks) < maxRangeChecks:
 		return q
-	case q.next < q.to || len(x.stretches) > 0:
+	case q.next < q.to || len(x.rangeChecks) > 0:
 		return nil // waits for answers
 	}
 	x.search = nil
@@ -295,7 +295,7 @@ func (x *Prover) currentSearch() *search {
 		x.putOffSearch(q)
 	default:
 		x.cfg.Logger.Warn("a follower's records match the leader's, but its running checksum does not: correcting the checksum", "node", q.replica.Node)
-		adopt := Message{Kind: AdoptSum, From: q.origin, To: q.origin, Sum: q.lacks}
+		adopt := Message{Kind: AdoptChecksum, From: q.origin, To: q.origin, Sum: q.lacks}
 		q.replica.Send(transport.KindProof, adopt.Encode())
 	}
 	return nil

@@ -107,7 +107,7 @@ func (t *Table) decodeProducer(b []byte, version byte) (rest []byte, err error) 
 		b = b[batchSize:]
 	}
 	t.byID[n.id] = n
-	t.room = len(t.byID)
+	t.mapCapacity = len(t.byID)
 	t.pushBack(n)
 	return b, nil
 }

@@ -25,9 +25,9 @@ type Table struct {
 	// MaxActive is the number of active producers above which some are moved to the archive.
 	MaxActive int
 
-	byID map[int64]*node // the active producers
-	room int             // for how many of them byID has memory
-	root node            // their ring, in the order of their last batches: root.next is the least recent
+	byID        map[int64]*node // the active producers
+	mapCapacity int             // for how many of them byID has memory
+	root        node            // their ring, in the order of their last batches: root.next is the least recent
 	// quiet is the archive. It holds the other producers, whose last batches are older than those
 	// of all active ones. It may also hold outdated states of active producers
 	// (node.archived). outdated is their number.
@@ -160,7 +160,7 @@ func (t *Table) touch(id int64, epoch int16, index uint64) *node {
 			}
 		}
 		t.byID[id] = n
-		t.room = max(t.room, len(t.byID))
+		t.mapCapacity = max(t.mapCapacity, len(t.byID))
 	} else {
 		n.unlink()
 	}
@@ -198,11 +198,11 @@ func (t *Table) Archive(index uint64) int {
 // shrink gives memory back once few of the active producers are left. A map keeps the memory of its
 // largest size.
 func (t *Table) shrink() {
-	if t.room < 64 || len(t.byID) > t.room/4 {
+	if t.mapCapacity < 64 || len(t.byID) > t.mapCapacity/4 {
 		return
 	}
-	t.room = len(t.byID)
-	few := make(map[int64]*node, t.room)
+	t.mapCapacity = len(t.byID)
+	few := make(map[int64]*node, t.mapCapacity)
 	maps.Copy(few, t.byID)
 	t.byID = few
 }

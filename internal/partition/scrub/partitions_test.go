@@ -92,9 +92,9 @@ func (n *node) Register(partition.Registration) (partition.Replica, error) {
 }
 
 func (*leader) Status() multiraft.Status                                    { return multiraft.Status{Term: 2, Leader: 1} }
-func (*leader) SetUnfit(bool)                                               {}
+func (*leader) SetIneligible(bool)                                          {}
 func (*leader) MemberIDs() []uint64                                         { return nil }
-func (*leader) Placed(uint64) extent.Place                                  { return extent.Place{} }
+func (*leader) Placed(uint64) extent.Location                               { return extent.Location{} }
 func (*leader) CheckpointLocal(uint64, uint64, []byte, []byte, func(error)) {}
 func (l *leader) ID() uint64                                                { return 1 }
 
@@ -217,7 +217,7 @@ func TestTheScrubberPausesForFollowers(t *testing.T) {
 				}
 				for ; answers && len(l.asked) > 0; l.asked = l.asked[1:] {
 					m := l.asked[0]
-					m.Kind, compared = integrity.RangeSum, compared+m.To-m.From
+					m.Kind, compared = integrity.RangeChecksum, compared+m.To-m.From
 					l.p.Receive(transport.Envelope{Kind: transport.KindProof, Body: m.Encode()}, l.followers[0])
 					n.work()
 				}

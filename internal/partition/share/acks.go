@@ -53,7 +53,7 @@ func (q *Queue) Acknowledge(member string, via int64, acks []Ack, now time.Durat
 			h, end := q.holds.at(at)
 			end = min(end, a.Last+1)
 			switch {
-			case h.why == locked && h.member == member && (!h.again || h.via == via || via == AnySession):
+			case h.why == locked && h.member == member && (!h.relocked || h.via == via || via == AnySession):
 				held = a.appendTypes(held, at, end)
 			case end > q.group.start:
 				return fmt.Errorf("offset %d: %w", max(at, q.group.start), ErrNotLocked)

@@ -26,7 +26,7 @@ func scatter(t *testing.T, s *State, groups int) {
 	taken := map[*Queue]int64{}
 	for i := range groups {
 		if q := queueWithDefaults(s, "hostile-"+strconv.Itoa(i)); q != nil {
-			take := Take{Member: "m", Most: 500}
+			take := Acquisition{Member: "m", Most: 500}
 			q.Lock(&take, 0, 20_000, 0, nil)
 			taken[q] = take.Taken
 		}
@@ -65,7 +65,7 @@ func TestLargeGroupsDoNotSlowASmallOne(t *testing.T) {
 func TestFullPartitionLetsAMemberFinishItsRecords(t *testing.T) {
 	var s State
 	q := queueWithDefaults(&s, "honest")
-	q.Lock(&Take{Member: "m", Most: 500}, 0, 500, 0, nil)
+	q.Lock(&Acquisition{Member: "m", Most: 500}, 0, 500, 0, nil)
 	if err := q.Acknowledge("m", 0, []Ack{{0, 199, slices.Repeat([]int8{Renew, Accept}, 100)}}, 1, new(Tally)); err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +83,7 @@ func TestLocksAreBoundedIfGroupsRenewEveryOtherRecord(t *testing.T) {
 	var s State
 	size := 0
 	for i := range 200 {
-		q, take := queueWithDefaults(&s, strconv.Itoa(i)), Take{Member: "m", Most: 2000}
+		q, take := queueWithDefaults(&s, strconv.Itoa(i)), Acquisition{Member: "m", Most: 2000}
 		q.Lock(&take, 0, 20_000, 0, nil)
 		var acks []Ack
 		for at := int64(0); at < take.Taken; at += 2 {
@@ -103,7 +103,7 @@ func TestStateIsBoundedIfAllGroupsAcknowledgeBeforeACommit(t *testing.T) {
 	var pending []Op
 	types := slices.Repeat([]int8{Release, Accept}, 10_000)
 	for i := range 300 {
-		q, take := queueWithDefaults(&s, strconv.Itoa(i)), Take{Member: "m", Most: 2000}
+		q, take := queueWithDefaults(&s, strconv.Itoa(i)), Acquisition{Member: "m", Most: 2000}
 		q.Lock(&take, 0, 20_000, 0, nil)
 		_ = q.Acknowledge("m", 0, []Ack{{0, take.Taken - 1, types[:take.Taken]}}, 1, new(Tally))
 		pending = append(pending, q.Changes())
@@ -119,6 +119,6 @@ func TestStateIsBoundedIfAllGroupsAcknowledgeBeforeACommit(t *testing.T) {
 // fill lets other groups lock more records than a partition has room for.
 func fill(s *State) {
 	for i := range 140 {
-		queueWithDefaults(s, strconv.Itoa(i)).Lock(&Take{Member: "m", Most: 2000}, 0, 20_000, 0, nil)
+		queueWithDefaults(s, strconv.Itoa(i)).Lock(&Acquisition{Member: "m", Most: 2000}, 0, 20_000, 0, nil)
 	}
 }

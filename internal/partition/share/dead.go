@@ -6,7 +6,7 @@ import "slices"
 // most of them. Dead records survive a reset and the deletion of the group. Once they are in the
 // dead-letter topic, the caller commits the operation with the status Done.
 func (s *State) Dead(id string, most int64) Op {
-	op := Op{Kind: Settle, Group: id, Marks: deadMarks(s.owed[id], most)}
+	op := Op{Kind: Settle, Group: id, Marks: deadMarks(s.orphanedDead[id], most)}
 	if g := s.groups[id]; g != nil && len(op.Marks) == 0 {
 		op.Stamp, op.Marks = g.begun, deadMarks(g.dead, most)
 	}
@@ -14,7 +14,7 @@ func (s *State) Dead(id string, most int64) Op {
 }
 
 // deadMarks returns the first of the dead records, no more than most.
-func deadMarks(dead ranges[Fate], most int64) (marks []Mark) {
+func deadMarks(dead ranges[RecordState], most int64) (marks []Mark) {
 	for r := range dead.all() {
 		n := min(r.end-r.first, most)
 		if n <= 0 {
@@ -28,7 +28,7 @@ func deadMarks(dead ranges[Fate], most int64) (marks []Mark) {
 
 // Waiting returns the sorted ids of the groups with dead records, and the number of these records.
 func (s *State) Waiting() (groups []string, records int64) {
-	add := func(id string, dead ranges[Fate]) {
+	add := func(id string, dead ranges[RecordState]) {
 		for r := range dead.all() {
 			records += r.end - r.first
 		}
@@ -39,8 +39,8 @@ func (s *State) Waiting() (groups []string, records int64) {
 	for id, g := range s.groups {
 		add(id, g.dead)
 	}
-	for id, fates := range s.owed {
-		add(id, fates)
+	for id, states := range s.orphanedDead {
+		add(id, states)
 	}
 	slices.Sort(groups)
 	return slices.Compact(groups), records
@@ -48,24 +48,24 @@ func (s *State) Waiting() (groups []string, records int64) {
 
 // updateOrphanedDead adds the dead records among marks to State.orphanedDead, and removes the other
 // marked records from it.
-func (s *State) owe(id string, marks []Mark) {
-	fates := s.owed[id]
-	if fates.runs > 0 {
-		s.bytes -= groupSize(id, fates)
-		delete(s.owed, id)
+func (s *State) updateOrphanedDead(id string, marks []Mark) {
+	states := s.orphanedDead[id]
+	if states.runs > 0 {
+		s.bytes -= groupSize(id, states)
+		delete(s.orphanedDead, id)
 	}
 	for _, m := range marks {
 		if !m.Status.Dead() {
-			m.Fate = Fate{}
+			m.RecordState = RecordState{}
 		}
-		fates.set(m.First, m.End, m.Fate)
+		states.set(m.First, m.End, m.RecordState)
 	}
-	if fates.runs == 0 {
+	if states.runs == 0 {
 		return
 	}
-	if s.owed == nil {
-		s.owed = map[string]ranges[Fate]{}
+	if s.orphanedDead == nil {
+		s.orphanedDead = map[string]ranges[RecordState]{}
 	}
-	s.owed[id] = fates
-	s.bytes += groupSize(id, fates)
+	s.orphanedDead[id] = states
+	s.bytes += groupSize(id, states)
 }

@@ -59,9 +59,9 @@ func (q *Queue) Configure(s Settings, now time.Duration) (rescheduled bool) {
 	if s == old {
 		return false
 	}
-	q.endDoubt(now)
+	q.endFailoverWait(now)
 	if s.Rules != old.Rules || s.Committed != old.Committed {
-		q.resetAgenda()
+		q.resetSchedule()
 	}
 	if s.Delay == old.Delay {
 		return true
@@ -79,7 +79,7 @@ func (q *Queue) Configure(s Settings, now time.Duration) (rescheduled bool) {
 func (q *Queue) endDelays(now time.Duration) {
 	for len(q.delays) > 0 && q.delays[0].until <= now {
 		d := heap.Pop(&q.delays).(delay)
-		q.barred.set(d.first, d.end, false)
+		q.blocked.set(d.first, d.end, false)
 		*q.total -= delayBytes
 	}
 }

@@ -42,7 +42,7 @@ func DecodeOps(b []byte) (ops []Op, err error) {
 		op.Stamp, op.Start = Stamp{uint64(r.Varlong()), uint64(r.Varlong()), uint64(r.Varlong())}, r.Varlong()
 		for n, end := r.Varlong(), int64(0); n > 0; n-- {
 			m := Mark{First: end + r.Varlong()}
-			m.End, m.Fate = m.First+r.Varlong(), Fate{Status(r.Int8()), int16(r.Varint())}
+			m.End, m.RecordState = m.First+r.Varlong(), RecordState{Status(r.Int8()), int16(r.Varint())}
 			if !r.Ok() || m.First < 0 || m.End <= m.First || m.Status > Done || m.Count < 0 {
 				return nil, errEncoding
 			}
@@ -61,14 +61,14 @@ func (s *State) Encode() (b []byte) {
 	for i := range s.deleted {
 		b = s.deleted[i].Append(b)
 	}
-	for _, id := range slices.Sorted(maps.Keys(s.owed)) {
-		b = (&Op{Kind: Settle, Group: id, Marks: deadMarks(s.owed[id], math.MaxInt64)}).Append(b)
+	for _, id := range slices.Sorted(maps.Keys(s.orphanedDead)) {
+		b = (&Op{Kind: Settle, Group: id, Marks: deadMarks(s.orphanedDead[id], math.MaxInt64)}).Append(b)
 	}
 	var marks []Mark
 	for _, id := range s.Groups() {
 		g := s.groups[id]
 		marks = marks[:0]
-		for r := range g.fates.all() {
+		for r := range g.states.all() {
 			marks = append(marks, Mark{r.first, r.end, r.v})
 		}
 		b = (&Op{Kind: Create, Group: id, Stamp: g.last, Start: g.start}).Append(b)
@@ -84,7 +84,7 @@ func DecodeState(b []byte) (s State, err error) {
 		s.remember(ops[0])
 	}
 	for ; len(ops) > 0 && ops[0].Kind == Settle; ops = ops[1:] {
-		s.owe(ops[0].Group, ops[0].Marks)
+		s.updateOrphanedDead(ops[0].Group, ops[0].Marks)
 	}
 	for ; len(ops) > 0; ops = ops[2:] {
 		if len(ops) < 2 || ops[0].Kind != Create || ops[1].Kind != Settle {

@@ -11,7 +11,7 @@ type Finished []byte
 func (s *State) Finished(id string) Finished {
 	var marks []Mark
 	if g := s.groups[id]; g != nil {
-		for r := range g.fates.all() {
+		for r := range g.states.all() {
 			if r.v.Status == Done {
 				marks = append(marks, Mark{r.first, r.end, r.v})
 			}
@@ -38,7 +38,7 @@ func (f Finished) Below(end int64) (marks []Mark) {
 	}
 	for _, m := range ops[0].Marks {
 		if m.Status == Done && m.First < end {
-			marks = append(marks, Mark{m.First, min(m.End, end), Fate{Status: Done}})
+			marks = append(marks, Mark{m.First, min(m.End, end), RecordState{Status: Done}})
 		}
 	}
 	return marks

@@ -8,7 +8,7 @@ import (
 
 // UnknownLocks describes the records that earlier leaders may have locked or delayed without this
 // leader's knowledge.
-type Doubt struct {
+type UnknownLocks struct {
 	Below int64         // the records are below this offset
 	Since time.Duration // the terms of those leaders had ended by this time
 }
@@ -17,7 +17,7 @@ type Doubt struct {
 const HandoverTime = 500 * time.Millisecond
 
 // failoverWait returns how long a new leader withholds the records that UnknownLocks describes.
-func (s Settings) doubtLasts() time.Duration {
+func (s Settings) failoverWait() time.Duration {
 	switch {
 	case s.Ordered:
 		return s.LockDuration
@@ -29,16 +29,18 @@ func (s Settings) doubtLasts() time.Duration {
 
 // SetUnknownLocks withholds the records of earlier terms for as long as the group's settings
 // require.
-func (q *Queue) SetDoubt(d Doubt, now time.Duration) {
-	q.doubt = d
-	q.endDoubt(now)
+func (q *Queue) SetUnknownLocks(d UnknownLocks, now time.Duration) {
+	q.unknownLocks = d
+	q.endFailoverWait(now)
 }
 
-func (q *Queue) doubtEnd() time.Duration { return q.doubt.Since + q.Settings.doubtLasts() }
+func (q *Queue) failoverWaitEnd() time.Duration {
+	return q.unknownLocks.Since + q.Settings.failoverWait()
+}
 
-func (q *Queue) endDoubt(now time.Duration) {
-	if q.doubt.Below > 0 && now >= q.doubtEnd() {
-		q.doubt = Doubt{}
+func (q *Queue) endFailoverWait(now time.Duration) {
+	if q.unknownLocks.Below > 0 && now >= q.failoverWaitEnd() {
+		q.unknownLocks = UnknownLocks{}
 	}
 }
 
@@ -51,9 +53,9 @@ func (q *Queue) endDoubt(now time.Duration) {
 //	    number of holds, then for each: first offset, number of offsets, reason, relocked, via, member, until
 //	    number of delays, then for each: first offset, number of offsets, until, count
 type Handover struct {
-	Term   uint64
-	Doubt  Doubt
-	Groups []GroupHandover
+	Term         uint64
+	UnknownLocks UnknownLocks
+	Groups       []GroupHandover
 }
 
 // GroupHandover has a group's delays, and its locks if it is ordered.
@@ -111,7 +113,7 @@ func (q *Queue) Inherit(g *GroupHandover, arrived time.Duration) {
 
 func (q *Queue) inheritDelay(m Mark, began time.Duration) {
 	if began+q.Settings.delayAfter(m.Count) > 0 {
-		q.barred.set(m.First, m.End, true)
+		q.blocked.set(m.First, m.End, true)
 		q.delay(m, began)
 	}
 }
@@ -125,7 +127,7 @@ func appendNumbers(b []byte, numbers ...int64) []byte {
 
 // Encode returns the message.
 func (h *Handover) Encode() []byte {
-	b := appendNumbers(nil, int64(h.Term), h.Doubt.Below, int64(h.Doubt.Since))
+	b := appendNumbers(nil, int64(h.Term), h.UnknownLocks.Below, int64(h.UnknownLocks.Since))
 	for _, g := range h.Groups {
 		b = kbin.AppendVarintString(b, g.Group)
 		b = appendNumbers(b, int64(g.begun.Log), int64(g.begun.Term), int64(g.begun.Sequence))
@@ -134,7 +136,7 @@ func (h *Handover) Encode() []byte {
 		b = appendNumbers(b, int64(len(g.holds)))
 		for _, r := range g.holds {
 			b = appendNumbers(b, r.first, r.end-r.first, int64(r.v.why))
-			b = kbin.AppendBool(b, r.v.again)
+			b = kbin.AppendBool(b, r.v.relocked)
 			b = appendNumbers(b, r.v.via)
 			b = kbin.AppendVarintString(b, r.v.member)
 			b = appendNumbers(b, int64(r.v.until))
@@ -152,7 +154,7 @@ func (h *Handover) Encode() []byte {
 func DecodeHandover(b []byte) (*Handover, error) {
 	r := kbin.Reader{Src: b}
 	duration := func() time.Duration { return time.Duration(r.Varlong()) }
-	h := &Handover{Term: uint64(r.Varlong()), Doubt: Doubt{r.Varlong(), duration()}}
+	h := &Handover{Term: uint64(r.Varlong()), UnknownLocks: UnknownLocks{r.Varlong(), duration()}}
 	for len(r.Src) > 0 && r.Ok() {
 		g := GroupHandover{Group: r.VarintString()}
 		g.begun = Stamp{uint64(r.Varlong()), uint64(r.Varlong()), uint64(r.Varlong())}

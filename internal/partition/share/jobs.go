@@ -31,7 +31,7 @@ func (r Rules) dueAt(timestamp int64) int64 {
 
 const (
 	// ScheduleJobs is how many unfinished jobs of a partition a leader reads ahead by default.
-	AgendaJobs = 150_000
+	ScheduleJobs = 150_000
 	// jobBytes estimates the memory of a scheduled job that has a due time and a unique key.
 	jobBytes = 128
 	// maxReading bounds the jobs that are added at once, because the partition is locked meanwhile.
@@ -79,48 +79,48 @@ func NewJob(offset, timestamp int64, key []byte) Job {
 }
 
 // resetSchedule discards the delivery schedule, and creates an empty one if the settings need it.
-func (q *Queue) resetAgenda() {
-	if a := q.agenda; a != nil {
+func (q *Queue) resetSchedule() {
+	if a := q.schedule; a != nil {
 		for i := range a.jobs {
-			q.unbar(&a.jobs[i])
+			q.unblock(&a.jobs[i])
 		}
 		q.Budget.used.Add(-a.charged)
 	}
-	q.agenda = nil
+	q.schedule = nil
 	if q.Settings.Any() {
-		q.agenda = newAgenda(q.unbar)
+		q.schedule = newSchedule(q.unblock)
 	}
 }
 
-func (q *Queue) unbar(j *job) {
-	if j.barred {
-		j.barred = false
-		q.barred.set(j.offset, j.offset+1, false)
+func (q *Queue) unblock(j *job) {
+	if j.blocked {
+		j.blocked = false
+		q.blocked.set(j.offset, j.offset+1, false)
 	}
 }
 
 // charge updates the Budget with the schedule's current size.
 func (q *Queue) charge() {
-	bytes := q.agenda.size() * jobBytes
-	q.Budget.used.Add(bytes - q.agenda.charged)
-	q.agenda.charged = bytes
+	bytes := q.schedule.size() * jobBytes
+	q.Budget.used.Add(bytes - q.schedule.charged)
+	q.schedule.charged = bytes
 }
 
 // nextJob implements next for a group with a delivery schedule. It adds the waiting jobs that it
 // skips to q.blocked, so that it examines each only once.
 func (q *Queue) nextJob(from, end int64) (Mark, bool) {
 	for {
-		m, ok := q.available(from, min(end, q.agenda.read))
+		m, ok := q.available(from, min(end, q.schedule.read))
 		if !ok {
 			return m, false
 		}
 		m.End = m.First + 1
-		j := q.agenda.find(m.First)
+		j := q.schedule.find(m.First)
 		if j == nil || !j.waits() {
 			return m, true
 		}
-		j.barred = true
-		q.barred.set(m.First, m.End, true)
+		j.blocked = true
+		q.blocked.set(m.First, m.End, true)
 		from = m.End
 	}
 }
@@ -130,18 +130,18 @@ func (q *Queue) nextJob(from, end int64) (Mark, bool) {
 // schedule is rebuilt.
 func (q *Queue) Compacted(below int64) {
 	if q.Waiting().Time > 0 {
-		q.agenda.compacted = max(q.agenda.compacted, below)
+		q.schedule.compacted = max(q.schedule.compacted, below)
 	}
 }
 
 // shouldRebuildSchedule reports whether the rebuild that Compacted requested can happen now. It
 // waits for the locks in the compacted range, because a removed job must block its key for as long
 // as a member processes it.
-func (q *Queue) rereadsAgenda() bool {
-	if q.agenda == nil || q.agenda.compacted == 0 {
+func (q *Queue) shouldRebuildSchedule() bool {
+	if q.schedule == nil || q.schedule.compacted == 0 {
 		return false
 	}
-	for r := range q.holds.pieces(0, q.agenda.compacted) {
+	for r := range q.holds.pieces(0, q.schedule.compacted) {
 		if r.v.why == locked {
 			return false
 		}
@@ -152,10 +152,10 @@ func (q *Queue) rereadsAgenda() bool {
 // Advance tells the queue the wall-clock time, in ms since 1970, and the log start offset. Jobs
 // below that offset count as finished.
 func (q *Queue) Advance(wall, logStart int64) {
-	if q.rereadsAgenda() {
-		q.resetAgenda()
+	if q.shouldRebuildSchedule() {
+		q.resetSchedule()
 	}
-	a := q.agenda
+	a := q.schedule
 	if a == nil {
 		return
 	}
@@ -172,12 +172,12 @@ func (q *Queue) Advance(wall, logStart int64) {
 // Settled is called for each operation that the State has applied. Only then can a key's next job
 // be delivered.
 func (q *Queue) Settled(op *Op) {
-	if q.agenda == nil || op.Kind != Settle || op.Stamp != q.group.begun {
+	if q.schedule == nil || op.Kind != Settle || op.Stamp != q.group.begun {
 		return
 	}
 	for _, m := range op.Marks {
 		if m.Status != Available {
-			q.agenda.finish(m.First, m.End)
+			q.schedule.finish(m.First, m.End)
 		}
 	}
 	q.charge()
@@ -186,26 +186,26 @@ func (q *Queue) Settled(op *Op) {
 // UntilNextJob returns how long after the last Advance the next one is needed. That is a second at
 // most, because the wall clock can jump. ok is false if no job waits for its due time.
 func (q *Queue) UntilNextJob() (d time.Duration, ok bool) {
-	if q.agenda == nil || len(q.agenda.times) == 0 {
+	if q.schedule == nil || len(q.schedule.times) == 0 {
 		return 0, false
 	}
-	return time.Duration(min(q.agenda.times[0].at-q.wall, 1000)) * time.Millisecond, true
+	return time.Duration(min(q.schedule.times[0].at-q.wall, 1000)) * time.Millisecond, true
 }
 
 // Waiting counts the waiting jobs among those that were read ahead.
 func (q *Queue) Waiting() Waiting {
-	if q.agenda == nil {
+	if q.schedule == nil {
 		return Waiting{}
 	}
-	return q.agenda.waiting
+	return q.schedule.waiting
 }
 
 // unread returns the first unfinished offsets below end that the delivery schedule lacks.
 func (q *Queue) unread(end int64) (m Mark, ok bool) {
-	a := q.agenda
+	a := q.schedule
 	for a.read = max(a.read, q.group.start); a.read < end; {
-		fate, next := q.group.fates.at(a.read)
-		if fate.Status == Available {
+		recordState, next := q.group.states.at(a.read)
+		if recordState.Status == Available {
 			return Mark{First: a.read, End: min(next, end)}, true
 		}
 		a.read = next
@@ -217,9 +217,9 @@ func (q *Queue) unread(end int64) (m Mark, ok bool) {
 // group's state is adjacent to an unfinished or a dead job, so this bounds the state too. A
 // schedule that is not full may exceed its limit by an eighth. Otherwise every finished job would
 // cause another read of a batch.
-func (q *Queue) agendaRoom() int64 {
-	capacity := min(q.Budget.capacity(), q.ration())
-	size := q.agenda.size() + int64(q.group.dead.runs)
+func (q *Queue) scheduleCapacity() int64 {
+	capacity := min(q.Budget.capacity(), q.recordBudget())
+	size := q.schedule.size() + int64(q.group.dead.runs)
 	if size >= capacity {
 		return 0
 	}
@@ -236,34 +236,34 @@ type Reading struct {
 	To         int64
 	Unreadable bool // the record at To can't be decoded
 
-	agenda *agenda
+	schedule *deliverySchedule
 }
 
 // CanRead reports whether a fetch may find more jobs by reading ahead, up to end.
 func (q *Queue) CanRead(end int64) bool {
-	if q.agenda == nil || q.agenda.reading || q.room() <= 0 {
+	if q.schedule == nil || q.schedule.reading || q.lockCapacity() <= 0 {
 		return false
 	}
 	m, ok := q.unread(end)
-	return ok && m.First != q.agenda.unreadable && q.agendaRoom() > 0
+	return ok && m.First != q.schedule.unreadable && q.scheduleCapacity() > 0
 }
 
 // BeginReading starts a read-ahead. It returns nil if enough jobs are ready for t, or none can be
 // read. No other read-ahead starts until EndReading.
-func (q *Queue) BeginReading(t *Take, end int64) *Reading {
-	wanted := min(t.Most-t.Taken, q.room())
+func (q *Queue) BeginReading(t *Acquisition, end int64) *Reading {
+	wanted := min(t.Most-t.Taken, q.lockCapacity())
 	if !q.CanRead(end) || q.Ready(end, wanted) >= wanted {
 		return nil
 	}
 	m, _ := q.unread(end)
-	q.agenda.reading = true
-	return &Reading{First: m.First, End: m.End, Most: int(q.agendaRoom()), To: m.First, agenda: q.agenda}
+	q.schedule.reading = true
+	return &Reading{First: m.First, End: m.End, Most: int(q.scheduleCapacity()), To: m.First, schedule: q.schedule}
 }
 
 // EndReading adds the unfinished jobs that were read, and skips the offsets between the jobs.
 func (q *Queue) EndReading(r *Reading) {
-	a := q.agenda
-	if a != r.agenda {
+	a := q.schedule
+	if a != r.schedule {
 		return // The schedule was reset meanwhile.
 	}
 	a.reading = false
@@ -273,7 +273,7 @@ func (q *Queue) EndReading(r *Reading) {
 		}
 		q.Skip(a.read, j.offset)
 		a.read = j.offset + 1
-		if fate, _ := q.group.fates.at(j.offset); fate.Status != Available {
+		if recordState, _ := q.group.states.at(j.offset); recordState.Status != Available {
 			continue
 		}
 		if !q.Settings.Ordered {
@@ -292,20 +292,20 @@ func (q *Queue) EndReading(r *Reading) {
 
 // scheduleLimit returns the limit that prevents the schedule from reading jobs below end that may
 // be due.
-func (q *Queue) agendaLimit(end int64) Limit {
-	a := q.agenda
+func (q *Queue) scheduleLimit(end int64) Limit {
+	a := q.schedule
 	m, unread := q.unread(end)
 	switch {
 	case !unread:
 		return NoLimit
 	case m.First == a.unreadable:
 		return DecodingLimit
-	case q.agendaRoom() > 0:
+	case q.scheduleCapacity() > 0:
 		return NoLimit
 	case int64(q.group.dead.runs) > a.size():
-		return LettersLimit
+		return DeadLetterLimit
 	case a.lastTime <= q.wall && q.Settings.dueAt(a.lastTime) > q.wall:
 		return NoLimit // The last job waits only for the group's delay, and so do the jobs that were written later.
 	}
-	return AgendaLimit
+	return ScheduleLimit
 }

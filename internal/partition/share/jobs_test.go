@@ -34,7 +34,7 @@ func (s *jobTrial) write(key []byte, timestamp int64) {
 
 // take makes a leader's calls for a fetch, and returns the offsets that it locks.
 func (s *jobTrial) take(member string, via int64) (offsets []int64) {
-	t := Take{Member: member, Via: via, Most: 100, Exact: true}
+	t := Acquisition{Member: member, Via: via, Most: 100, Exact: true}
 	s.Advance(s.now.Milliseconds(), s.start)
 	for r := s.BeginReading(&t, s.end); r != nil; r = s.BeginReading(&t, s.end) {
 		r.Jobs = slices.DeleteFunc(slices.Clone(s.log), func(j Job) bool { return j.offset < r.First })
@@ -77,7 +77,7 @@ func (s *jobTrial) elect(planned bool) {
 	s.Configure(old.Settings, s.now)
 	old.Close()
 	if !planned {
-		s.SetDoubt(Doubt{s.end, s.now}, s.now)
+		s.SetUnknownLocks(UnknownLocks{s.end, s.now}, s.now)
 		return
 	}
 	h, err := DecodeHandover(h.Encode())
@@ -93,7 +93,7 @@ func (s *jobTrial) elect(planned bool) {
 func (s *jobTrial) free(among int, held map[int64]bool) (offsets []int64) {
 	busy := map[uint64]bool{}
 	for _, j := range s.log {
-		if fate, _ := s.group.fates.at(j.offset); j.offset < s.group.start || fate.Status != Available {
+		if recordState, _ := s.group.states.at(j.offset); j.offset < s.group.start || recordState.Status != Available {
 			continue
 		}
 		if among--; among >= 0 && !busy[j.key] && !held[j.offset] && s.Settings.dueAt(j.timestamp) <= s.now.Milliseconds() {
@@ -228,8 +228,8 @@ func TestAFullAgendaSaysWhetherJobsMayBeLate(t *testing.T) {
 }
 
 func TestAgendasShrinkWhenTheNodesMemoryIsUsed(t *testing.T) {
-	for used, want := range map[int64]int64{99: AgendaJobs, 100: 1000, 149: 1000, 150: 16} {
-		b := Budget{Bytes: 100, Jobs: AgendaJobs}
+	for used, want := range map[int64]int64{99: ScheduleJobs, 100: 1000, 149: 1000, 150: 16} {
+		b := Budget{Bytes: 100, Jobs: ScheduleJobs}
 		if b.used.Store(used); b.capacity() != want {
 			t.Errorf("with %d bytes used: %d jobs, want %d", used, b.capacity(), want)
 		}
@@ -238,8 +238,8 @@ func TestAgendasShrinkWhenTheNodesMemoryIsUsed(t *testing.T) {
 
 func TestFinishedRangesHaveNeitherDeadNorUncopiedJobs(t *testing.T) {
 	s, _ := newTestQueue(t, Settings{})
-	done := Fate{Status: Done}
-	s.Apply(&Op{Kind: Settle, Group: "g", Stamp: Stamp{1, 1, 1}, Marks: []Mark{{1, 3, done}, {3, 4, Fate{Rejected, 1}}, {5, 8, done}, {9, 10, done}}})
+	done := RecordState{Status: Done}
+	s.Apply(&Op{Kind: Settle, Group: "g", Stamp: Stamp{1, 1, 1}, Marks: []Mark{{1, 3, done}, {3, 4, RecordState{Rejected, 1}}, {5, 8, done}, {9, 10, done}}})
 	if got := s.Finished("g").Below(7); !slices.Equal(got, []Mark{{1, 3, done}, {5, 7, done}}) {
 		t.Errorf("got %v", got)
 	}

@@ -16,21 +16,21 @@ type Limit uint8
 
 // The limits.
 const (
-	NoLimit       Limit = iota
-	LockLimit           // the members hold Settings.MaxLocks records
-	RangeLimit          // the group has maxRanges, and gets only its oldest records
-	MemoryLimit         // the partition has reached maxBytes, and the group has used up its budget
-	LettersLimit        // RangeLimit or MemoryLimit, and the oldest record waits to be dead-lettered
-	GroupLimit          // the group has no state in the partition, and State.Full keeps it out
-	SessionLimit        // the node has refused a session to a member
-	AgendaLimit         // the delivery schedule is full, so later jobs may be late
-	DecodingLimit       // the delivery schedule ends at a batch that can't be decoded
-	FailoverLimit       // an ordered group waits for the locks of a failed leader to expire
+	NoLimit         Limit = iota
+	LockLimit             // the members hold Settings.MaxLocks records
+	RangeLimit            // the group has maxRanges, and gets only its oldest records
+	MemoryLimit           // the partition has reached maxBytes, and the group has used up its budget
+	DeadLetterLimit       // RangeLimit or MemoryLimit, and the oldest record waits to be dead-lettered
+	GroupLimit            // the group has no state in the partition, and State.Full keeps it out
+	SessionLimit          // the node has refused a session to a member
+	ScheduleLimit         // the delivery schedule is full, so later jobs may be late
+	DecodingLimit         // the delivery schedule ends at a batch that can't be decoded
+	FailoverLimit         // an ordered group waits for the locks of a failed leader to expire
 )
 
 var limitNames = [...]string{
-	LockLimit: "locks", RangeLimit: "retries", MemoryLimit: "memory", LettersLimit: "letters",
-	GroupLimit: "groups", SessionLimit: "sessions", AgendaLimit: "waiting", DecodingLimit: "decoding",
+	LockLimit: "locks", RangeLimit: "retries", MemoryLimit: "memory", DeadLetterLimit: "letters",
+	GroupLimit: "groups", SessionLimit: "sessions", ScheduleLimit: "waiting", DecodingLimit: "decoding",
 	FailoverLimit: "failover",
 }
 
@@ -55,20 +55,20 @@ func (s *State) Limit(id string) Limit {
 func (q *Queue) Limit(end int64) Limit {
 	_, available := q.next(0, end)
 	_, beyond := q.next(q.window(end), end)
-	oldest, _ := q.group.fates.at(q.group.start)
-	_, inDoubt := q.available(0, min(q.doubt.Below, end))
+	oldest, _ := q.group.states.at(q.group.start)
+	_, mayBeLocked := q.available(0, min(q.unknownLocks.Below, end))
 	switch {
-	case inDoubt && q.Settings.Ordered:
+	case mayBeLocked && q.Settings.Ordered:
 		return FailoverLimit
-	case q.agenda != nil && q.agendaLimit(end) != NoLimit:
-		return q.agendaLimit(end)
+	case q.schedule != nil && q.scheduleLimit(end) != NoLimit:
+		return q.scheduleLimit(end)
 	case !available:
 		return NoLimit
 	case beyond && oldest.Status.Dead():
-		return LettersLimit
+		return DeadLetterLimit
 	case beyond && q.size() >= maxRanges:
 		return RangeLimit
-	case beyond, q.taken >= q.ration():
+	case beyond, q.taken >= q.recordBudget():
 		return MemoryLimit
 	case q.locks >= q.Settings.MaxLocks:
 		return LockLimit
@@ -91,7 +91,7 @@ const (
 // have before it receives only its oldest records. Acks are never rejected for lack of memory, and
 // can give each record its own range. So the budget applies as soon as that worst case would make
 // the partition's state exceed maxBytes.
-func (q *Queue) ration() int64 {
+func (q *Queue) recordBudget() int64 {
 	if int64(q.state.bytes)+*q.total < maxBytes {
 		return math.MaxInt32
 	}
@@ -99,20 +99,22 @@ func (q *Queue) ration() int64 {
 }
 
 // lockCapacity returns how many more records may be locked.
-func (q *Queue) room() int64 { return min(q.Settings.MaxLocks-q.locks, q.ration()-q.taken) }
+func (q *Queue) lockCapacity() int64 {
+	return min(q.Settings.MaxLocks-q.locks, q.recordBudget()-q.taken)
+}
 
 // size returns how many ranges the group has, in the state or in the leader's memory.
-func (q *Queue) size() int64 { return int64(max(q.group.fates.runs, q.holds.runs+len(q.delays))) }
+func (q *Queue) size() int64 { return int64(max(q.group.states.runs, q.holds.runs+len(q.delays))) }
 
 // window returns the offset below which records may be delivered. That is end, or a lower offset if
 // the state must not grow.
 func (q *Queue) window(end int64) int64 {
-	if q.agenda != nil {
+	if q.schedule != nil {
 		return end // See scheduleCapacity.
 	}
 	start := q.group.start
-	if q.size() > q.ration() {
-		end = start + min(end-start, q.ration())
+	if q.size() > q.recordBudget() {
+		end = start + min(end-start, q.recordBudget())
 	}
 	if q.size() >= maxRanges {
 		end = start + min(end-start, q.Settings.MaxLocks)

@@ -8,7 +8,7 @@ import (
 
 func TestLimitNamesTheBoundThatStopsAQueue(t *testing.T) {
 	const end = 2_000_000
-	lockAll := func(q *Queue, end int64) { q.Lock(&Take{Member: "m", Most: end, Exact: true}, 0, end, 0, nil) }
+	lockAll := func(q *Queue, end int64) { q.Lock(&Acquisition{Member: "m", Most: end, Exact: true}, 0, end, 0, nil) }
 	for _, c := range []struct {
 		name string
 		end  int64
@@ -24,7 +24,7 @@ func TestLimitNamesTheBoundThatStopsAQueue(t *testing.T) {
 			for now := time.Duration(0); work(q, 1, end, now, func(int64) int8 { return Release }) > 0; now++ {
 			}
 		}, RangeLimit},
-		{"dead letters are not written", end, func(q *Queue) { drain(q, end, 0, everyTenth(Reject)) }, LettersLimit},
+		{"dead letters are not written", end, func(q *Queue) { drain(q, end, 0, everyTenth(Reject)) }, DeadLetterLimit},
 		{"other groups have locked much", end, func(q *Queue) {
 			fill(q.state)
 			lockAll(q, end)

@@ -25,11 +25,11 @@ const (
 
 // hold is the reason why the leader does not deliver a record that is available in the State.
 type hold struct {
-	why    reason
-	again  bool          // with locked: Relock created it, so only its own session can acknowledge it
-	via    int64         // with locked: see Acquisition.Via
-	member string        // with reading and locked
-	until  time.Duration // with locked
+	why      reason
+	relocked bool          // with locked: Relock created it, so only its own session can acknowledge it
+	via      int64         // with locked: see Acquisition.Via
+	member   string        // with reading and locked
+	until    time.Duration // with locked
 }
 
 type reason uint8
@@ -56,14 +56,14 @@ type Queue struct {
 	// blocked has the offsets that can't be delivered: those that are held or delayed, and those
 	// that are known to be finished or dead. Adjacent runs merge, so next skips any number of them
 	// in one step.
-	barred ranges[bool]
-	locks  int64  // the number of records held as reading or locked
-	taken  int64  // the number of records held as locked or settling
-	total  *int64 // points to State.held
+	blocked ranges[bool]
+	locks   int64  // the number of records held as reading or locked
+	taken   int64  // the number of records held as locked or settling
+	total   *int64 // points to State.held
 
-	doubt  Doubt   // zero once the failover wait has ended
-	agenda *agenda // nil without Rules
-	wall   int64   // the time of the last Advance
+	unknownLocks UnknownLocks      // zero once the failover wait has ended
+	schedule     *deliverySchedule // nil without Rules
+	wall         int64             // the time of the last Advance
 }
 
 // NewQueue returns a queue without locks, or ErrNoState.
@@ -84,8 +84,8 @@ func (q *Queue) Locks() int64 { return q.locks }
 // next returns the first range of deliverable records in [from, end). They all have the same
 // delivery count.
 func (q *Queue) next(from, end int64) (m Mark, ok bool) {
-	from = max(from, q.doubt.Below)
-	if q.agenda != nil {
+	from = max(from, q.unknownLocks.Below)
+	if q.schedule != nil {
 		return q.nextJob(from, end)
 	}
 	return q.available(from, end)
@@ -94,16 +94,16 @@ func (q *Queue) next(from, end int64) (m Mark, ok bool) {
 // available is like next, but ignores UnknownLocks and the delivery schedule.
 func (q *Queue) available(from, end int64) (m Mark, ok bool) {
 	for from = max(from, q.group.start); from < end; {
-		barred, barEnd := q.barred.at(from)
-		if barred {
-			from = barEnd
+		isBlocked, blockedEnd := q.blocked.at(from)
+		if isBlocked {
+			from = blockedEnd
 			continue
 		}
-		fate, fateEnd := q.group.fates.at(from)
-		if fate.Status == Available {
-			return Mark{from, min(fateEnd, barEnd, end), fate}, true
+		recordState, stateEnd := q.group.states.at(from)
+		if recordState.Status == Available {
+			return Mark{from, min(stateEnd, blockedEnd, end), recordState}, true
 		}
-		q.barred.set(from, fateEnd, true) // Such a record never becomes Available again.
+		q.blocked.set(from, stateEnd, true) // Such a record never becomes Available again.
 	}
 	return m, false
 }
@@ -114,7 +114,7 @@ func (q *Queue) setHold(first, end int64, h hold) {
 	for r := range q.holds.pieces(first, end) {
 		q.count(r.v.why, r.first-r.end)
 		if r.v.why == 0 {
-			q.barred.set(r.first, r.end, true)
+			q.blocked.set(r.first, r.end, true)
 		}
 	}
 	q.count(h.why, end-first)
@@ -135,13 +135,13 @@ func (q *Queue) count(why reason, n int64) {
 // free removes the holds of records, and makes them deliverable again.
 func (q *Queue) free(first, end int64) {
 	q.setHold(first, end, hold{})
-	q.barred.set(first, end, false)
+	q.blocked.set(first, end, false)
 }
 
 // Close forgets the locks and delays of a queue that is not used any more.
 func (q *Queue) Close() {
-	if q.agenda != nil {
-		q.Budget.used.Add(-q.agenda.charged)
+	if q.schedule != nil {
+		q.Budget.used.Add(-q.schedule.charged)
 	}
 	*q.total -= q.taken*takenBytes + int64(len(q.delays))*delayBytes
 	*q = Queue{Settings: q.Settings, state: q.state, id: q.id, group: q.group, total: new(int64)}
@@ -149,7 +149,7 @@ func (q *Queue) Close() {
 
 // Ready returns how many records below end could be locked, and counts no further than most.
 func (q *Queue) Ready(end, most int64) (n int64) {
-	most, end = max(min(most, q.room()), 0), q.window(end)
+	most, end = max(min(most, q.lockCapacity()), 0), q.window(end)
 	for from := int64(0); n < most; {
 		m, ok := q.next(from, end)
 		if !ok {
@@ -174,11 +174,11 @@ func (q *Queue) Blocks(member string, now time.Duration) (wait time.Duration, ok
 	if q.Waiting().Key > 0 {
 		wait /= 4 // The wait adds latency to every job of a key.
 	}
-	return wait, until > 0 && (q.room() <= 0 || q.Settings.Ordered)
+	return wait, until > 0 && (q.lockCapacity() <= 0 || q.Settings.Ordered)
 }
 
 // Acquisition counts the records that one fetch of a member locks, possibly in several partitions.
-type Take struct {
+type Acquisition struct {
 	Member string
 	// Via identifies the member's share session and its node. Behind a single endpoint, a member
 	// may reconnect through another node before the first node notices that the connection has
@@ -195,7 +195,7 @@ type Take struct {
 // maxDeliverySize returns how many records a delivery may have if one of them has this delivery
 // count. The size shrinks from half the delivery limit on, so that a poison message does not
 // exhaust its neighbours' attempts.
-func (q *Queue) company(count int16) int64 {
+func (q *Queue) maxDeliverySize(count int16) int64 {
 	limit := q.Settings.DeliveryLimit
 	if count < (limit+1)/2 {
 		return math.MaxInt64
@@ -205,9 +205,9 @@ func (q *Queue) company(count int16) int64 {
 
 // Reserve chooses where a fetch reads next, between from and end, and keeps other fetches away from
 // these records until Unreserve. ok is false if there is nothing to take.
-func (q *Queue) Reserve(t *Take, from, end int64) (m Mark, ok bool) {
+func (q *Queue) Reserve(t *Acquisition, from, end int64) (m Mark, ok bool) {
 	m, ok = q.next(from, q.window(end))
-	n := min(m.End-m.First, min(t.Most, q.company(m.Count))-t.Taken, q.room())
+	n := min(m.End-m.First, min(t.Most, q.maxDeliverySize(m.Count))-t.Taken, q.lockCapacity())
 	if !ok || n <= 0 {
 		return m, false
 	}
@@ -221,26 +221,26 @@ func (q *Queue) Unreserve(m Mark) { q.free(m.First, m.End) }
 
 // Lock locks available records of the batch with the offsets in [first, end). It appends them to
 // got, with the counts of this delivery.
-func (q *Queue) Lock(t *Take, first, end int64, now time.Duration, got []Mark) []Mark {
-	most := min(t.Most, t.Taken+q.room())
+func (q *Queue) Lock(t *Acquisition, first, end int64, now time.Duration, got []Mark) []Mark {
+	most := min(t.Most, t.Taken+q.lockCapacity())
 	if t.Taken >= most {
 		return got
 	}
 	if !t.Exact {
-		most = min(most+maxExcess, t.Taken+q.ration()-q.taken)
+		most = min(most+maxExcess, t.Taken+q.recordBudget()-q.taken)
 	}
 	end = q.window(end)
 	for m, ok := q.next(first, end); ok; m, ok = q.next(m.End, end) {
 		if m.Count >= q.Settings.DeliveryLimit { // The limit was lowered.
-			q.settle(Mark{m.First, m.End, Fate{Exhausted, m.Count}})
+			q.settle(Mark{m.First, m.End, RecordState{Exhausted, m.Count}})
 			continue
 		}
-		company := q.company(m.Count)
-		if most = min(most, company); t.Taken >= most {
+		deliverySize := q.maxDeliverySize(m.Count)
+		if most = min(most, deliverySize); t.Taken >= most {
 			break
 		}
-		if company < math.MaxInt64 {
-			t.Most, t.Exact = min(t.Most, company), true
+		if deliverySize < math.MaxInt64 {
+			t.Most, t.Exact = min(t.Most, deliverySize), true
 		}
 		m.End, m.Count = min(m.End, m.First+most-t.Taken), m.Count+1
 		q.setHold(m.First, m.End, hold{why: locked, via: t.Via, member: t.Member, until: now + q.Settings.LockDuration})
@@ -253,7 +253,7 @@ func (q *Queue) Lock(t *Take, first, end int64, now time.Duration, got []Mark) [
 // AppendMark appends a mark, or merges it into the last one if the two are adjacent and have the
 // same state.
 func AppendMark(to []Mark, m Mark) []Mark {
-	if n := len(to) - 1; n >= 0 && to[n].End == m.First && to[n].Fate == m.Fate {
+	if n := len(to) - 1; n >= 0 && to[n].End == m.First && to[n].RecordState == m.RecordState {
 		to[n].End = m.End
 		return to
 	}
@@ -281,13 +281,13 @@ func (q *Queue) eachLock(member string, got []Mark, f func(run[hold])) {
 func (q *Queue) Skip(first, end int64) {
 	for m, ok := q.available(first, end); ok; m, ok = q.available(m.End, end) {
 		q.setHold(m.First, m.End, hold{why: skipping})
-		q.marks = AppendMark(q.marks, Mark{m.First, m.End, Fate{Status: Done}})
+		q.marks = AppendMark(q.marks, Mark{m.First, m.End, RecordState{Status: Done}})
 	}
 }
 
 func (q *Queue) settle(m Mark) {
 	if m.Status == Done {
-		m.Fate = Fate{Status: Done}
+		m.RecordState = RecordState{Status: Done}
 	}
 	q.setHold(m.First, m.End, hold{why: settling})
 	q.marks = AppendMark(q.marks, m)
@@ -296,8 +296,8 @@ func (q *Queue) settle(m Mark) {
 // endLock ends the delivery of locked records.
 func (q *Queue) endLock(first, end int64, status Status) {
 	for first < end {
-		fate, next := q.group.fates.at(first)
-		m := Mark{first, min(next, end), Fate{status, fate.Count + 1}}
+		recordState, next := q.group.states.at(first)
+		m := Mark{first, min(next, end), RecordState{status, recordState.Count + 1}}
 		if status == Available && m.Count >= q.Settings.DeliveryLimit {
 			m.Status = Exhausted
 		}
@@ -334,7 +334,7 @@ func (q *Queue) Release(member string, via int64) {
 // Expire ends the locks and delays that have expired. It returns the number of records whose locks
 // expired.
 func (q *Queue) Expire(now time.Duration) (expired int64) {
-	q.endDoubt(now)
+	q.endFailoverWait(now)
 	q.endDelays(now)
 	return q.endLocks(func(h hold) bool { return h.until <= now })
 }
@@ -344,8 +344,8 @@ func (q *Queue) Due() (at time.Duration) {
 	if len(q.delays) > 0 {
 		at = q.delays[0].until
 	}
-	if q.doubt.Below > 0 && (at == 0 || q.doubtEnd() < at) {
-		at = q.doubtEnd()
+	if q.unknownLocks.Below > 0 && (at == 0 || q.failoverWaitEnd() < at) {
+		at = q.failoverWaitEnd()
 	}
 	for r := range q.holds.all() {
 		if r.v.why == locked && (at == 0 || r.v.until < at) {
@@ -376,5 +376,5 @@ func (q *Queue) Applied(op *Op, now time.Duration) {
 			q.free(m.First, m.End)
 		}
 	}
-	q.barred.set(0, q.group.start, true) // This leaves one run below the start.
+	q.blocked.set(0, q.group.start, true) // This leaves one run below the start.
 }

@@ -19,7 +19,7 @@ func retrying(s *State, id string) *Queue {
 // work makes the calls of a leader for one fetch of up to most records, and for its answer. It
 // returns how many records were delivered.
 func work(q *Queue, most, end int64, now time.Duration, answer func(offset int64) int8) int64 {
-	take := Take{Member: "m", Most: most, Exact: true}
+	take := Acquisition{Member: "m", Most: most, Exact: true}
 	at, ok := q.Reserve(&take, 0, end)
 	if !ok {
 		return 0

@@ -19,19 +19,19 @@ func sameNode(via, other int64) bool { return int32(via) == int32(other) }
 
 // Relock renews the locks that a member of an ordered group acquired in another session, and
 // returns their records for redelivery. This does not count as a delivery attempt.
-func (q *Queue) Relock(t *Take, now time.Duration) (got []Mark) {
+func (q *Queue) Relock(t *Acquisition, now time.Duration) (got []Mark) {
 	if !q.Settings.Ordered {
 		return nil
 	}
 	for _, r := range q.findLocks(func(h hold) bool { return h.member == t.Member && h.via != t.Via }) {
 		first := max(r.first, q.group.start)
-		for f := range q.group.fates.pieces(first, min(r.end, first+t.Most-t.Taken)) {
+		for f := range q.group.states.pieces(first, min(r.end, first+t.Most-t.Taken)) {
 			if f.v.Status != Available {
 				continue
 			}
-			q.setHold(f.first, f.end, hold{why: locked, again: true, via: t.Via, member: t.Member, until: now + q.Settings.LockDuration})
+			q.setHold(f.first, f.end, hold{why: locked, relocked: true, via: t.Via, member: t.Member, until: now + q.Settings.LockDuration})
 			t.Taken += f.end - f.first
-			got = AppendMark(got, Mark{f.first, f.end, Fate{Count: f.v.Count + 1}})
+			got = AppendMark(got, Mark{f.first, f.end, RecordState{Count: f.v.Count + 1}})
 		}
 	}
 	return got

@@ -34,14 +34,14 @@ func commit(t *testing.T, q *Queue, now time.Duration) {
 
 // modelRecord is one record in a model that knows no ranges.
 type modelRecord struct {
-	Fate
-	next   *Fate // on its way into the log
+	RecordState
+	next   *RecordState // on its way into the log
 	holder string
 	until  time.Duration
 }
 
 func (r *modelRecord) end(s Status, limit int16) {
-	r.next, r.holder, r.until = &Fate{s, r.Count + 1}, "", 0
+	r.next, r.holder, r.until = &RecordState{s, r.Count + 1}, "", 0
 	if s == Done {
 		r.next.Count = 0
 	} else if s == Available && r.next.Count == limit {
@@ -67,7 +67,7 @@ func TestQueueAgreesWithAModel(t *testing.T) {
 			member, at := string(rune('a'+rng.IntN(2))), rng.Int64N(n-2)
 			switch k := rng.IntN(40); {
 			case k < 8:
-				for _, m := range q.Lock(&Take{Member: member, Most: 1 + rng.Int64N(12), Exact: true}, at/2, n, now, nil) {
+				for _, m := range q.Lock(&Acquisition{Member: member, Most: 1 + rng.Int64N(12), Exact: true}, at/2, n, now, nil) {
 					for i := m.First; i < m.End; i++ {
 						if r := &model[i]; !r.free() || m.Count != r.Count+1 {
 							t.Fatalf("seed %d, step %d: delivered %+v of %+v", seed, step, m, r)
@@ -94,7 +94,7 @@ func TestQueueAgreesWithAModel(t *testing.T) {
 				commit(t, q, now)
 				each(func(r *modelRecord) {
 					if r.next != nil {
-						if r.Fate, r.next = *r.next, nil; r.Status == Available {
+						if r.RecordState, r.next = *r.next, nil; r.Status == Available {
 							r.until = now + set.Delay<<(r.Count-1)
 						}
 					}
@@ -119,7 +119,7 @@ func TestQueueAgreesWithAModel(t *testing.T) {
 				s = &next
 				q, _ = NewQueue(s, "g")
 				q.Settings = set
-				each(func(r *modelRecord) { *r = modelRecord{Fate: r.Fate} })
+				each(func(r *modelRecord) { *r = modelRecord{RecordState: r.RecordState} })
 			}
 			start = compare(t, q, model)
 		}
@@ -165,7 +165,7 @@ func TestPoisonousRecordDiesAlone(t *testing.T) {
 	for limit := int16(2); limit <= 25; limit++ {
 		s, q := newTestQueue(t, Settings{LockDuration: 1, DeliveryLimit: limit, MaxLocks: 2000})
 		for q.Ready(500, 1) > 0 {
-			got := q.Lock(&Take{Member: "m", Most: 500}, 0, 500, 0, nil)
+			got := q.Lock(&Acquisition{Member: "m", Most: 500}, 0, 500, 0, nil)
 			if !slices.ContainsFunc(got, func(m Mark) bool { return m.First <= 77 && 77 < m.End }) {
 				for _, m := range got {
 					_ = q.Acknowledge("m", 0, []Ack{{m.First, m.End - 1, []int8{Accept}}}, 0, &Tally{})
@@ -175,7 +175,7 @@ func TestPoisonousRecordDiesAlone(t *testing.T) {
 			commit(t, q, 0)
 		}
 		s.Trim(200)
-		if dead := s.Dead("g", 500).Marks; !slices.Equal(dead, []Mark{{77, 78, Fate{Exhausted, limit}}}) {
+		if dead := s.Dead("g", 500).Marks; !slices.Equal(dead, []Mark{{77, 78, RecordState{Exhausted, limit}}}) {
 			t.Errorf("limit %d: dead are %+v", limit, dead)
 		}
 	}
@@ -191,7 +191,7 @@ func TestLateOperationsOfCoordinatorsHaveNoEffect(t *testing.T) {
 		{Create, 1, 1, 10, 10}, {Create, 2, 1, 20, 10}, {Reset, 1, 9, 5, 10}, {Delete, 1, 9, 0, 10}, {Reset, 2, 2, 5, 5},
 		{Settle, 1, 1, 0, 5}, {Settle, 2, 2, 0, 50}, {Reset, 2, 2, 5, 50}, {Delete, 2, 4, 0, 0}, {Create, 2, 3, 7, 0}, {Create, 3, 1, 8, 8},
 	} {
-		s.Apply(&Op{c.kind, "g", Stamp{1, c.term, c.sequence}, c.start, []Mark{{0, 50, Fate{Status: Done}}}})
+		s.Apply(&Op{c.kind, "g", Stamp{1, c.term, c.sequence}, c.start, []Mark{{0, 50, RecordState{Status: Done}}}})
 		s, _ = DecodeState(s.Encode())
 		if p, _ := s.Progress("g", 0, 100); p.Start != c.expected {
 			t.Fatalf("step %d: start %d, want %d", i, p.Start, c.expected)
@@ -203,7 +203,7 @@ func TestStateIsBounded(t *testing.T) {
 	s, q := newTestQueue(t, Settings{LockDuration: 1, DeliveryLimit: 5, MaxLocks: 100})
 	const end = 10 * maxRanges
 	for q.Ready(end, 1) > 0 {
-		m := q.Lock(&Take{Member: "m", Most: 100, Exact: true}, 0, end, 0, nil)[0]
+		m := q.Lock(&Acquisition{Member: "m", Most: 100, Exact: true}, 0, end, 0, nil)[0]
 		_ = q.Acknowledge("m", 0, []Ack{{m.First, m.End - 1, slices.Repeat([]int8{Reject, Accept}, 50)}}, 0, &Tally{})
 		commit(t, q, 0)
 	}
@@ -212,8 +212,8 @@ func TestStateIsBounded(t *testing.T) {
 		op.Group = strconv.Itoa(i)
 		s.Apply(&op)
 	}
-	if q.group.fates.runs != maxRanges || len(s.Groups()) != MaxGroups || s.Check(&op) != ErrFull || len(s.Encode()) > s.Bytes() {
-		t.Errorf("%d ranges, %d groups, %v, %d bytes of %d", q.group.fates.runs, len(s.Groups()), s.Check(&op), len(s.Encode()), s.Bytes())
+	if q.group.states.runs != maxRanges || len(s.Groups()) != MaxGroups || s.Check(&op) != ErrFull || len(s.Encode()) > s.Bytes() {
+		t.Errorf("%d ranges, %d groups, %v, %d bytes of %d", q.group.states.runs, len(s.Groups()), s.Check(&op), len(s.Encode()), s.Bytes())
 	}
 	if s.Limit(op.Group) != GroupLimit || s.Limit("g") != NoLimit {
 		t.Errorf("the refused group has the limit %q, and one with state %q", s.Limit(op.Group), s.Limit("g"))
@@ -224,8 +224,8 @@ func TestDeadRecordsOutliveTheirGroup(t *testing.T) {
 	for _, kind := range []Kind{Reset, Delete} {
 		s, _ := newTestQueue(t, Settings{})
 		without, _ := newTestQueue(t, Settings{})
-		dead := Mark{3, 5, Fate{Rejected, 1}}
-		s.Apply(&Op{Kind: Settle, Group: "g", Stamp: Stamp{1, 1, 1}, Marks: []Mark{dead, {7, 8, Fate{Count: 1}}}})
+		dead := Mark{3, 5, RecordState{Rejected, 1}}
+		s.Apply(&Op{Kind: Settle, Group: "g", Stamp: Stamp{1, 1, 1}, Marks: []Mark{dead, {7, 8, RecordState{Count: 1}}}})
 		end := &Op{Kind: kind, Group: "g", Stamp: Stamp{1, 1, 2}}
 		s.Apply(end)
 		without.Apply(end)
@@ -234,7 +234,7 @@ func TestDeadRecordsOutliveTheirGroup(t *testing.T) {
 		if groups, n := next.Waiting(); err != nil || len(groups) != 1 || n != 2 || !slices.Equal(op.Marks, []Mark{dead}) {
 			t.Fatalf("kind %d: %d records of %v wait: %+v, %v", kind, n, groups, op, err)
 		}
-		op.Marks[0].Fate = Fate{Status: Done}
+		op.Marks[0].RecordState = RecordState{Status: Done}
 		if next.Apply(&op); !slices.Equal(next.Encode(), without.Encode()) || next.Bytes() != without.Bytes() {
 			t.Errorf("kind %d: the letters leave %+v, want %+v", kind, next, without)
 		}

@@ -36,7 +36,7 @@ var (
 	ErrFull = errors.New("the partition has too many share groups: delete those that are not used")
 	// ErrSuperseded: a later operation of the coordinator was applied first
 	// (COORDINATOR_NOT_AVAILABLE).
-	ErrOvertaken = errors.New("a later change of the share group has superseded this one")
+	ErrSuperseded = errors.New("a later change of the share group has superseded this one")
 )
 
 const (
@@ -73,7 +73,7 @@ const (
 func (s Status) Dead() bool { return s == Exhausted || s == Rejected }
 
 // RecordState is the replicated state of a record.
-type Fate struct {
+type RecordState struct {
 	Status Status
 	Count  int16 // deliveries that have ended; 0 once the record is done
 }
@@ -81,7 +81,7 @@ type Fate struct {
 // Mark assigns a RecordState to the offsets in [First, End).
 type Mark struct {
 	First, End int64
-	Fate
+	RecordState
 }
 
 // Stamp is a fencing token. It orders the operations of a group's coordinators, which may arrive
@@ -127,8 +127,8 @@ func (op *Op) Size() int { return groupBytes + len(op.Group) + rangeBytes*len(op
 type group struct {
 	begun, last Stamp // the stamps of the initializing operation, and of the coordinator's latest one
 	start       int64 // the first offset that is not done
-	fates       ranges[Fate]
-	dead        ranges[Fate] // an index of the dead records in states
+	states      ranges[RecordState]
+	dead        ranges[RecordState] // an index of the dead records in states
 }
 
 // State has all share groups of a partition. The zero State has none.
@@ -137,8 +137,8 @@ type State struct {
 	deleted []Op // the last operations of the kind Delete, oldest first
 	// orphanedDead has, by group, the records that were dead when the group was reset or deleted.
 	// They stay until they are dead-lettered.
-	owed  map[string]ranges[Fate]
-	bytes int
+	orphanedDead map[string]ranges[RecordState]
+	bytes        int
 	// held is the total of the bytes that the queues need for their locks and delays. It is not
 	// replicated, and nil until there is a queue.
 	held *int64
@@ -163,7 +163,7 @@ func (s *State) Check(op *Op) error {
 	later := func(o Stamp) bool { return o != op.Stamp && !op.Stamp.follows(o) }
 	switch {
 	case g != nil && later(g.last), slices.ContainsFunc(s.deleted, func(d Op) bool { return d.Group == op.Group && later(d.Stamp) }):
-		return ErrOvertaken
+		return ErrSuperseded
 	case g == nil && op.Kind != Delete && s.Full():
 		return ErrFull
 	}
@@ -175,7 +175,7 @@ func (s *State) Apply(op *Op) {
 	g := s.groups[op.Group]
 	switch {
 	case op.Kind == Settle && op.Stamp == Stamp{}:
-		s.owe(op.Group, op.Marks)
+		s.updateOrphanedDead(op.Group, op.Marks)
 	case op.Kind == Settle:
 		if g != nil && g.begun == op.Stamp {
 			for _, m := range op.Marks {
@@ -194,23 +194,23 @@ func (s *State) Apply(op *Op) {
 }
 
 // merge combines two record states, and keeps the higher status and delivery count.
-func (f Fate) merge(o Fate) Fate {
+func (f RecordState) merge(o RecordState) RecordState {
 	if f.Status == Done || o.Status == Done {
-		return Fate{Status: Done}
+		return RecordState{Status: Done}
 	}
-	return Fate{max(f.Status, o.Status), max(f.Count, o.Count)}
+	return RecordState{max(f.Status, o.Status), max(f.Count, o.Count)}
 }
 
-func groupSize(id string, fates ranges[Fate]) int {
-	return groupBytes + len(id) + rangeBytes*fates.runs
+func groupSize(id string, states ranges[RecordState]) int {
+	return groupBytes + len(id) + rangeBytes*states.runs
 }
 
 // put replaces a group, or removes it if g is nil.
 func (s *State) put(id string, g *group) {
 	if old := s.groups[id]; old != nil {
-		s.bytes -= groupSize(id, old.fates)
+		s.bytes -= groupSize(id, old.states)
 		delete(s.groups, id)
-		s.owe(id, deadMarks(old.dead, math.MaxInt64))
+		s.updateOrphanedDead(id, deadMarks(old.dead, math.MaxInt64))
 	}
 	if g == nil {
 		return
@@ -219,7 +219,7 @@ func (s *State) put(id string, g *group) {
 		s.groups = map[string]*group{}
 	}
 	s.groups[id] = g
-	s.bytes += groupSize(id, g.fates)
+	s.bytes += groupSize(id, g.states)
 }
 
 func (s *State) remember(deletion Op) {
@@ -232,36 +232,36 @@ func (s *State) remember(deletion Op) {
 
 // update applies f to the record states in [first, end), and advances the start offset past the
 // records that are done.
-func (s *State) update(g *group, first, end int64, f func(Fate) Fate) {
-	before := g.fates.runs
-	for r := range g.fates.pieces(max(first, g.start), end) {
-		fate := f(r.v)
-		if fate == r.v {
+func (s *State) update(g *group, first, end int64, f func(RecordState) RecordState) {
+	before := g.states.runs
+	for r := range g.states.pieces(max(first, g.start), end) {
+		recordState := f(r.v)
+		if recordState == r.v {
 			continue
 		}
-		g.fates.set(r.first, r.end, fate)
-		if fate.Status.Dead() {
-			g.dead.set(r.first, r.end, fate)
+		g.states.set(r.first, r.end, recordState)
+		if recordState.Status.Dead() {
+			g.dead.set(r.first, r.end, recordState)
 		} else if r.v.Status.Dead() {
-			g.dead.set(r.first, r.end, Fate{})
+			g.dead.set(r.first, r.end, RecordState{})
 		}
 	}
-	if fate, next := g.fates.at(g.start); fate.Status == Done {
-		g.fates.set(g.start, next, Fate{})
+	if recordState, next := g.states.at(g.start); recordState.Status == Done {
+		g.states.set(g.start, next, RecordState{})
 		g.start = next
 	}
-	s.bytes += rangeBytes * (g.fates.runs - before)
+	s.bytes += rangeBytes * (g.states.runs - before)
 }
 
 // Trim marks the records below a new log start offset as done. Dead records are still
 // dead-lettered.
 func (s *State) Trim(logStart int64) {
 	for _, g := range s.groups {
-		s.update(g, 0, logStart, func(f Fate) Fate {
+		s.update(g, 0, logStart, func(f RecordState) RecordState {
 			if f.Status.Dead() {
 				return f
 			}
-			return Fate{Status: Done}
+			return RecordState{Status: Done}
 		})
 	}
 }
@@ -270,11 +270,11 @@ func (s *State) Trim(logStart int64) {
 // offsets.
 func (s *State) Cut(end int64) {
 	for _, g := range s.groups {
-		s.update(g, end, math.MaxInt64, func(Fate) Fate { return Fate{} })
+		s.update(g, end, math.MaxInt64, func(RecordState) RecordState { return RecordState{} })
 		g.start = min(g.start, end)
 	}
-	for id := range s.owed {
-		s.owe(id, []Mark{{end, math.MaxInt64, Fate{Status: Done}}})
+	for id := range s.orphanedDead {
+		s.updateOrphanedDead(id, []Mark{{end, math.MaxInt64, RecordState{Status: Done}}})
 	}
 }
 
@@ -292,7 +292,7 @@ func (s *State) Progress(id string, logStart, end int64) (Progress, error) {
 	}
 	p := Progress{Start: max(g.start, logStart)}
 	p.Lag = max(end-p.Start, 0)
-	for r := range g.fates.all() {
+	for r := range g.states.all() {
 		if r.v.Status != Available {
 			p.Lag -= max(r.end-max(r.first, p.Start), 0)
 		}

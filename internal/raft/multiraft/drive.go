@@ -60,8 +60,8 @@ func (r *Replica) receive(ev *event) {
 		r.receiveRaft(ev.env.Raft, from)
 	case transport.KindSnapStatus:
 		r.snapshotReported(from.Replica, ev.env.Body)
-	case transport.KindFitness:
-		r.lead.HeardFitness(from.Replica, reportedHealth(ev.env.Body), r.tickCount)
+	case transport.KindEligibility:
+		r.lead.HeardEligibility(from.Replica, reportedHealth(ev.env.Body), r.tickCount)
 	case transport.KindSleep:
 		r.sleepOffered(from, ev.env.Body)
 	case transport.KindWake:
@@ -87,7 +87,7 @@ func (r *Replica) receiveRaft(m raftpb.Message, from Peer) {
 	switch m.Type {
 	case raftpb.MsgTimeoutNow: // the leader transfers its leadership
 		if !r.lead.Accepts(r.observe(), m.From) {
-			r.reportFitness(from)
+			r.reportEligibility(from)
 			return
 		}
 		r.step(m)
@@ -315,16 +315,16 @@ func (r *Replica) updateView() {
 	if v.leader != 0 {
 		r.caching.leaderKnown()
 	}
-	if !v.isLeader && v.leaderNode >= 0 && r.unfit {
+	if !v.isLeader && v.leaderNode >= 0 && r.ineligible {
 		// The leader must know of corruption before it counts on this replica in a membership
 		// change.
-		r.reportFitness(r.peer(v.leader, v.leaderNode))
+		r.reportEligibility(r.peer(v.leader, v.leaderNode))
 	}
 	r.publish(v)
 	if old.isLeader && !(v.isLeader && v.term == old.term) {
 		r.sm.LeaderLost(old.term)
 		if v.term == old.term && !r.votes() {
-			r.sayThatLeaderLeaves() // a membership change has removed it
+			r.announceStepDown() // a membership change has removed it
 		}
 		r.failQueue(r.notLeader())
 		r.reads.fail(r.notLeader())

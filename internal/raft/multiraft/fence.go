@@ -112,7 +112,7 @@ func (s *Service) Quarantine(log uint64, d wal.Damage) (ok bool) {
 		r.shard.post(event{r: r, kind: evFunc, fn: func() {
 			r.quarantine = damaged(r.raftGroup, d)
 			r.quarantineAt = r.tickCount + uint64(2*s.cfg.ElectionTicks)
-			r.unfit = true
+			r.ineligible = true
 			r.healthChanged()
 		}})
 	}

@@ -20,14 +20,14 @@ func (c *cluster) jamAppends(node int32) {
 // depose tells the followers that their leader is sick, and returns the next one as soon as it serves.
 func (c *cluster) depose(old int32) int32 {
 	c.t.Helper()
-	sound := slices.DeleteFunc(slices.Clone(c.order), func(id int32) bool { return id == old })
-	for _, id := range sound {
-		c.replica(id).svc.SetSickness([]int32{old}, sound)
+	healthy := slices.DeleteFunc(slices.Clone(c.order), func(id int32) bool { return id == old })
+	for _, id := range healthy {
+		c.replica(id).svc.SetNodeHealth([]int32{old}, healthy)
 	}
 	for range 15 {
 		c.tick(1)
-		if i := slices.IndexFunc(sound, func(id int32) bool { return c.replica(id).Status().Ready }); i >= 0 {
-			return sound[i]
+		if i := slices.IndexFunc(healthy, func(id int32) bool { return c.replica(id).Status().Ready }); i >= 0 {
+			return healthy[i]
 		}
 	}
 	c.t.Fatal("the sick leader was not deposed")

@@ -92,7 +92,7 @@ func (g *resignation) advance(r *Replica) {
 		return
 	}
 	st := r.rn.BasicStatus()
-	if !r.unfit && !r.shard.logHangs || st.RaftState != raft.StateLeader || st.Term != g.term || st.LeadTransferee != raft.None {
+	if !r.ineligible && !r.shard.logHangs || st.RaftState != raft.StateLeader || st.Term != g.term || st.LeadTransferee != raft.None {
 		r.resigning = nil
 		return
 	}
@@ -102,17 +102,17 @@ func (g *resignation) advance(r *Replica) {
 		return
 	}
 	r.resigning = nil
-	r.sayThatLeaderLeaves()
+	r.announceStepDown()
 	// Package raft has no call for this. An answer of a later term deposes a leader.
 	r.step(raftpb.Message{Type: raftpb.MsgAppResp, From: g.successor, To: r.id, Term: st.Term + 1})
 }
 
 // SetIneligible sets whether this replica is ineligible to lead because of its state machine's
 // health. It takes effect on the shard.
-func (r *Replica) SetUnfit(unfit bool) {
+func (r *Replica) SetIneligible(ineligible bool) {
 	r.shard.post(event{r: r, kind: evFunc, fn: func() {
-		if r.unfit != unfit {
-			r.unfit = unfit
+		if r.ineligible != ineligible {
+			r.ineligible = ineligible
 			r.healthChanged()
 		}
 	}})
@@ -121,13 +121,13 @@ func (r *Replica) SetUnfit(unfit bool) {
 // SetIneligible says whether no replica of this node should lead, because its disk is full. They
 // still append entries of other leaders, as long as the reserved space lasts. It takes effect on
 // the shards, and for replicas that are registered later.
-func (s *Service) SetUnfit(unfit bool) {
-	if s.unfit.Swap(unfit) == unfit {
+func (s *Service) SetIneligible(ineligible bool) {
+	if s.ineligible.Swap(ineligible) == ineligible {
 		return
 	}
 	for _, r := range s.Replicas() {
 		r.shard.post(event{r: r, kind: evFunc, fn: func() {
-			if !r.unfit { // a corrupt replica stays so, and its wait for a leader must not start over
+			if !r.ineligible { // a corrupt replica stays so, and its wait for a leader must not start over
 				r.healthChanged()
 			}
 		}})
@@ -138,41 +138,41 @@ func (r *Replica) healthChanged() { r.act(r.lead.HealthChanged(r.observe())) }
 
 func (r *Replica) health() leadership.Health {
 	switch {
-	case r.unfit:
+	case r.ineligible:
 		return leadership.Damaged
-	case r.svc.unfit.Load(), r.shard.logHangs:
-		return leadership.NodeUnfit
+	case r.svc.ineligible.Load(), r.shard.logHangs:
+		return leadership.NodeIneligible
 	}
-	return leadership.Fit
+	return leadership.Eligible
 }
 
 // reportEligibility tells another replica whether this one is eligible to lead (0), on an
 // ineligible node (1) or corrupt (2). Earlier releases send 1 for corruption too, and treat 2 as 1.
-func (r *Replica) reportFitness(to Peer) {
-	unfit := byte(0)
+func (r *Replica) reportEligibility(to Peer) {
+	ineligible := byte(0)
 	switch r.health() {
-	case leadership.NodeUnfit:
-		unfit = 1
+	case leadership.NodeIneligible:
+		ineligible = 1
 	case leadership.Damaged:
-		unfit = 2
+		ineligible = 2
 	}
-	to.Send(transport.KindFitness, []byte{unfit})
+	to.Send(transport.KindEligibility, []byte{ineligible})
 }
 
 // reportedHealth decodes the message of reportEligibility.
 func reportedHealth(body []byte) leadership.Health {
 	switch {
 	case len(body) != 1 || body[0] == 0:
-		return leadership.Fit
+		return leadership.Eligible
 	case body[0] == 2:
 		return leadership.Damaged
 	}
-	return leadership.NodeUnfit
+	return leadership.NodeIneligible
 }
 
 // replaceLeader starts a failover if this replica's leader was on a node that has died, or whose
 // replica has stopped leading.
-func (r *Replica) succeed(node int32) {
+func (r *Replica) replaceLeader(node int32) {
 	if r.view.Load().leaderNode != node {
 		return
 	}
@@ -191,7 +191,7 @@ func (r *Replica) leadershipTick(logStalled bool) {
 	d := r.lead.Tick(o)
 	if d.Do.Has(leadership.Campaign) {
 		r.logger.Warn("no leader for a long time: standing for election although others should lead",
-			"sound", !r.unfit)
+			"sound", !r.ineligible)
 	}
 	if r.act(d); r.sleep.asleep {
 		return
@@ -215,7 +215,7 @@ func (r *Replica) observe() *leadership.Observation {
 		Term: v.term, Leader: v.leader, Leads: v.isLeader, Serves: v.ready,
 		Role: roles[st.RaftState], Transferring: st.LeadTransferee != raft.None,
 		Voters: cs.Voters, Joint: len(cs.VotersOutgoing) > 0,
-		Members: r.Members(), Nodes: r.shard.peers, Sickness: r.shard.sickness, Others: o.Others[:0],
+		Members: r.Members(), Nodes: r.shard.peers, NodeHealth: r.shard.nodeHealth, Others: o.Others[:0],
 	}
 	if !v.isLeader {
 		return o
@@ -270,9 +270,9 @@ func (r *Replica) act(d leadership.Decision) {
 		r.proposeGathered()
 		r.rn.TransferLeader(d.To)
 	}
-	if d.Do.Has(leadership.ReportUnfit) {
+	if d.Do.Has(leadership.ReportIneligible) {
 		if to := peer(o.Leader); to.Node >= 0 {
-			r.reportFitness(to)
+			r.reportEligibility(to)
 		}
 	}
 	if d.Do.Has(leadership.Sleep) {

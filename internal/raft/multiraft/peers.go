@@ -148,10 +148,10 @@ func (sh *shard) peerChanged(node int32, state leadership.NodeState) {
 					r.wake()
 				}
 				r.failSnapshots(node)
-				r.succeed(node)
+				r.replaceLeader(node)
 			case slept && was == leadership.Alive: // it hangs
 				r.wake()
-				r.succeed(node)
+				r.replaceLeader(node)
 			case slept && was == leadership.Down:
 				r.wake() // the replica there may lack something
 			}

@@ -21,7 +21,7 @@ type Progress struct {
 	Lags bool
 	// Ineligible says that the replica has reported not to be able to serve everything. It would
 	// refuse the leadership.
-	Unfit bool
+	Ineligible bool
 	// Damaged says that the replica's records or its log are known to be corrupt.
 	Damaged bool
 	// CopyFails says that the replica could not take a snapshot, for example for lack of space, and
@@ -98,9 +98,9 @@ func (r *Replica) progress() []Progress {
 	var all []Progress
 	r.rn.WithProgress(func(id uint64, typ raft.ProgressType, pr raftProgress) {
 		p := Progress{Member: Member{Replica: id, Node: -1}, Match: pr.Match, Learner: typ == raft.ProgressTypeLearner, Active: pr.RecentActive || id == r.id,
-			Unfit: r.lead.Unfit(id, r.tickCount)}
+			Ineligible: r.lead.Ineligible(id, r.tickCount)}
 		p.Lags, p.CopyFails = pr.Match < r.lag.dueIndex(r), r.copyFails[id]
-		p.Damaged = r.lead.Damaged(id, r.tickCount) || id == r.id && r.unfit
+		p.Damaged = r.lead.Damaged(id, r.tickCount) || id == r.id && r.ineligible
 		if node, ok := r.nodeOf(id); ok {
 			p.Node = node
 		}

@@ -300,7 +300,7 @@ func (r *Replica) failConfirms(err error) {
 
 // failAll answers all waiters, because the replica takes no part any more. It may be called again.
 func (r *Replica) failAll(err error) {
-	r.takeLeave()
+	r.announceDeparture()
 	if v := r.view.Load(); v.leader != 0 || v.isLeader {
 		r.publish(&view{term: v.term, leaderNode: -1})
 		if v.isLeader {

@@ -68,9 +68,9 @@ func (m *mayhem) act() {
 	case p < 990:
 		switch m.rnd.IntN(5) {
 		case 0:
-			m.replica(id).SetUnfit(m.rnd.IntN(2) == 0)
+			m.replica(id).SetIneligible(m.rnd.IntN(2) == 0)
 		case 1:
-			m.nodes[id].svc.SetUnfit(m.rnd.IntN(3) == 0)
+			m.nodes[id].svc.SetIneligible(m.rnd.IntN(3) == 0)
 		default:
 			m.replica(id).Confirm(func(error) {})
 		}

@@ -292,8 +292,8 @@ func (m *mayhem) heal() {
 			m.boot(id)
 		}
 		sm := m.sm(id)
-		m.nodes[id].svc.SetUnfit(false)
-		m.replica(id).SetUnfit(false)
+		m.nodes[id].svc.SetIneligible(false)
+		m.replica(id).SetIneligible(false)
 		sm.holdStage = false
 		if done := sm.stageDone; done != nil {
 			sm.stageDone = nil

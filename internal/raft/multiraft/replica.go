@@ -94,9 +94,9 @@ type onShard struct {
 	history     history
 
 	proposing
-	reads readQueue
-	lead  leadership.State
-	unfit bool // the replica should not lead, because of its own health
+	reads      readQueue
+	lead       leadership.State
+	ineligible bool // the replica should not lead, because of its own health
 	// quarantine is the corruption for which the replica will be fenced, at tick quarantineAt at
 	// the latest. Nil: there is none.
 	quarantine   *DamagedError
@@ -149,7 +149,7 @@ func newReplica(s *Service, sh *shard, a *applier, log *wal.Group, o RegisterOpt
 	r.lead = leadership.New(leadership.Config{
 		Self: r.id, ElectionTicks: uint64(s.cfg.ElectionTicks), Spread: mix(r.id), Campaign: o.Campaign,
 	})
-	r.unfit, r.notices.tellAtOnce = o.Unfit, o.TellAtOnce
+	r.ineligible, r.notices.tellAtOnce = o.Ineligible, o.TellAtOnce
 	r.view.Store(&view{leaderNode: -1})
 	if p, ok := o.SM.(wal.Placer); ok {
 		log.SetPlacer(p)
@@ -245,7 +245,7 @@ func (r *Replica) Fenced() bool { return r.fenced.Load() }
 
 // Placed returns the extent and position of an entry's data, or the zero value if the data is in no
 // extent.
-func (r *Replica) Placed(index uint64) extent.Place { return r.log.Placed(index) }
+func (r *Replica) Placed(index uint64) extent.Location { return r.log.Placed(index) }
 
 // Members returns where the replicas of the Raft group are. The slice is read-only.
 func (r *Replica) Members() []Member {

@@ -17,17 +17,17 @@ import (
 
 // Service holds the replicas of one node, and the shards and appliers that drive them.
 type Service struct {
-	cfg      Config
-	shards   []*shard
-	appliers []*applier
-	backlog  atomic.Int64  // bytes of entries that were received from leaders and are not durable here yet
-	unfit    atomic.Bool   // see SetIneligible
-	taken    atomic.Uint64 // leaderships; see LeadershipsTaken
-	asleep   atomic.Int64  // replicas; see Asleep
+	cfg        Config
+	shards     []*shard
+	appliers   []*applier
+	backlog    atomic.Int64  // bytes of entries that were received from leaders and are not durable here yet
+	ineligible atomic.Bool   // see SetIneligible
+	taken      atomic.Uint64 // leaderships; see LeadershipsTaken
+	asleep     atomic.Int64  // replicas; see Asleep
 	// overloaded says that this node has ticked late not long ago.
 	overloaded atomic.Bool
 	pulses     pulses
-	sickness   atomic.Pointer[leadership.Sickness] // see SetNodeHealth
+	nodeHealth atomic.Pointer[leadership.NodeHealth] // see SetNodeHealth
 
 	mu          sync.RWMutex
 	byRaftGroup map[uint64]*Replica
@@ -92,9 +92,9 @@ func (s *Service) Asleep() int { return int(s.asleep.Load()) }
 // PausedTime returns for how long in total, since the start, a shard did not run although it should
 // have. The cause is a paused process or an overloaded machine. Pauses below half an election
 // timeout do not count. With several shards it is the largest of their totals.
-func (s *Service) StoodStill() (d time.Duration) {
+func (s *Service) PausedTime() (d time.Duration) {
 	for _, sh := range s.shards {
-		d = max(d, time.Duration(sh.standstill.Load()))
+		d = max(d, time.Duration(sh.pausedNanos.Load()))
 	}
 	return d
 }
@@ -152,7 +152,7 @@ type RegisterOptions struct {
 	// timeout. If there is a leader, the pre-vote fails.
 	Campaign bool
 	// Ineligible is as for Replica.SetIneligible.
-	Unfit bool
+	Ineligible bool
 	// KeepTimes makes the replica, while it leads, record when it last heard from each follower,
 	// for Progress. It costs a reading of the clock for each answer of a follower.
 	KeepTimes bool

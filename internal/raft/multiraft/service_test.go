@@ -468,7 +468,7 @@ func TestAStandstillIsCounted(t *testing.T) {
 	after := func(d time.Duration) time.Duration {
 		clk.Advance(d)
 		c.tick(1)
-		return svc.StoodStill()
+		return svc.PausedTime()
 	}
 	tick, half := svc.cfg.TickInterval, svc.cfg.TickInterval*time.Duration(svc.cfg.ElectionTicks)/2
 	for i, tc := range []struct{ gap, want time.Duration }{{time.Hour, 0}, {tick, 0}, {half, 0},

@@ -18,20 +18,20 @@ type shard struct {
 	index int
 	inbox mailbox[event]
 
-	replicas []*Replica // in order of registration
-	awake    []*Replica // those that get ticks, and some that have just ceased to
-	peers    map[int32]leadership.NodeState
-	active   []*Replica // with work
-	free     []*Replica // an empty slice, whose array the next active reuses
-	notices  noticeRounds
-	sickness leadership.Sickness
-	probe    stopwatch
-	observed leadership.Observation // the last one of any replica; see Replica.observe
-	ticks    uint64
-	tickedAt time.Time     // of the last tick
-	ticked   atomic.Uint64 // as ticks, for other goroutines
+	replicas   []*Replica // in order of registration
+	awake      []*Replica // those that get ticks, and some that have just ceased to
+	peers      map[int32]leadership.NodeState
+	active     []*Replica // with work
+	free       []*Replica // an empty slice, whose array the next active reuses
+	notices    noticeRounds
+	nodeHealth leadership.NodeHealth
+	probe      stopwatch
+	observed   leadership.Observation // the last one of any replica; see Replica.observe
+	ticks      uint64
+	tickedAt   time.Time     // of the last tick
+	ticked     atomic.Uint64 // as ticks, for other goroutines
 
-	standstill atomic.Int64 // nanoseconds in total; see PausedTime
+	pausedNanos atomic.Int64 // nanoseconds in total; see PausedTime
 
 	// logHangs says that the log has been stalled for long. Its replicas still answer heartbeats,
 	// so they report that they are ineligible.
@@ -43,20 +43,20 @@ type shard struct {
 type eventKind uint8
 
 const (
-	evMessage   eventKind = iota + 1 // env has arrived from node
-	evLocal                          // a write of the log is durable; local has this replica's responses to itself
-	evApplied                        // entries up to index are applied; local has the responses
-	evInstalled                      // the snapshot at index is installed; local has the responses
-	evConf                           // entry has a committed membership change
-	evPropose                        // prop is to be proposed
-	evFunc                           // fn is to be called
-	evNotices                        // it is time for sendNotices; r is nil
-	evPeer                           // the state of node is peer now; r is nil
-	evSickness                       // Service.nodeHealth has changed; r is nil
-	evProbe                          // see Service.Probe; r is nil
-	evShard                          // fn is to be called; r is nil
-	evStart                          // r is registered
-	evStop                           // r is to stop; fn is called once its state machine is closed
+	evMessage    eventKind = iota + 1 // env has arrived from node
+	evLocal                           // a write of the log is durable; local has this replica's responses to itself
+	evApplied                         // entries up to index are applied; local has the responses
+	evInstalled                       // the snapshot at index is installed; local has the responses
+	evConf                            // entry has a committed membership change
+	evPropose                         // prop is to be proposed
+	evFunc                            // fn is to be called
+	evNotices                         // it is time for sendNotices; r is nil
+	evPeer                            // the state of node is peer now; r is nil
+	evNodeHealth                      // Service.nodeHealth has changed; r is nil
+	evProbe                           // see Service.Probe; r is nil
+	evShard                           // fn is to be called; r is nil
+	evStart                           // r is registered
+	evStop                            // r is to stop; fn is called once its state machine is closed
 )
 
 type event struct {
@@ -155,8 +155,8 @@ func (sh *shard) handle(ev *event) {
 	case evPeer:
 		sh.peerChanged(ev.node, ev.peer)
 		return
-	case evSickness:
-		sh.sicknessChanged()
+	case evNodeHealth:
+		sh.nodeHealthChanged()
 		return
 	case evProbe:
 		sh.probe.stop(sh.svc.cfg.Clock.Now())
@@ -237,7 +237,7 @@ func (sh *shard) giveTicks(r *Replica) {
 func (sh *shard) tickAll() {
 	sh.ticks++
 	sh.ticked.Store(sh.ticks)
-	sh.noteStandstill()
+	sh.notePause()
 	waited := sh.svc.cfg.Log.Stalled()
 	logStalled := waited > sh.svc.stallLimit()
 	sh.logHangs = logStalled && sh.svc.LogHangs()
@@ -287,11 +287,11 @@ func (sh *shard) wakeSleepers(logStalled bool) {
 // notePause counts and logs the time in which the shard should have ticked and did not. Leaders
 // here sent no heartbeats meanwhile, so after an election timeout the other nodes elected others.
 // The log line tells an operator why.
-func (sh *shard) noteStandstill() {
+func (sh *shard) notePause() {
 	cfg, now := &sh.svc.cfg, sh.svc.cfg.Clock.Now()
 	late := now.Sub(sh.tickedAt) - cfg.TickInterval
 	if sh.ticks > 1 && late >= cfg.TickInterval*time.Duration(cfg.ElectionTicks)/2 {
-		sh.standstill.Add(int64(late))
+		sh.pausedNanos.Add(int64(late))
 		cfg.Logger.Warn("this node stalled: its process was paused, or the machine is overloaded", "for", late.Round(time.Millisecond), "shard", sh.index,
 			"election_timeout", cfg.TickInterval*time.Duration(cfg.ElectionTicks))
 	}

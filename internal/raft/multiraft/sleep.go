@@ -83,7 +83,7 @@ func (r *Replica) busy() bool {
 	return len(r.queue) > 0 || len(r.prepared) > 0 || len(r.confQueue) > 0 || len(r.confWaiters) > 0 || len(r.confirms) > 0 || r.confirming != nil ||
 		len(r.reads.queued) > 0 || len(r.reads.pending) > 0 || len(r.reads.confirmed) > 0 ||
 		r.staging != nil || r.installing || len(r.snapshotEnds) > 0 || r.asked.bytes > 0 || len(r.checkpoints) > 0 ||
-		r.quarantine != nil || r.health() != leadership.Fit || r.lead.NeedsTicks(r.tickCount) || r.rn.HasReady()
+		r.quarantine != nil || r.health() != leadership.Eligible || r.lead.NeedsTicks(r.tickCount) || r.rn.HasReady()
 }
 
 // settled returns the log's last index, and whether everything up to it is committed and applied
@@ -95,14 +95,14 @@ func (r *Replica) settled() (last uint64, ok bool) {
 
 // announceDeparture tells the other replicas that this one has stopped, if it leads or the Raft
 // group sleeps.
-func (r *Replica) takeLeave() {
+func (r *Replica) announceDeparture() {
 	slept, leads := r.sleep.asleep, r.view.Load().isLeader
 	if !slept && !leads {
 		return
 	}
 	r.wake()
 	if leads {
-		r.sayThatLeaderLeaves()
+		r.announceStepDown()
 		return
 	}
 	for _, p := range r.Peers() {
@@ -112,7 +112,7 @@ func (r *Replica) takeLeave() {
 
 // announceStepDown tells the other replicas that this one no longer leads. Otherwise they would
 // wait for it as for a slow leader.
-func (r *Replica) sayThatLeaderLeaves() {
+func (r *Replica) announceStepDown() {
 	for _, p := range r.Peers() {
 		if r.shard.peers[p.Node] == leadership.Alive {
 			p.Send(transport.KindWake, leaderLeaves)
@@ -126,7 +126,7 @@ var leaderLeaves = []byte{1}
 // woken handles a KindWake, which has woken the replica if it slept (event.wakes).
 func (r *Replica) woken(from Peer, body []byte) {
 	if len(body) > 0 && r.view.Load().leader == from.Replica {
-		r.succeed(from.Node)
+		r.replaceLeader(from.Node)
 	}
 }
 

@@ -289,7 +289,7 @@ func TestGroupsThatMustStayAwake(t *testing.T) {
 			c.noApply[c.others(l)[0]] = true
 			c.mustPropose(l, "a")
 		}, true},
-		{"a follower should not lead", nil, func(c *cluster, l int32) { c.replica(c.others(l)[0]).SetUnfit(true) }, false},
+		{"a follower should not lead", nil, func(c *cluster, l int32) { c.replica(c.others(l)[0]).SetIneligible(true) }, false},
 		{"the followers' answers are recorded", func(c *cluster) { c.keepTimes = true }, func(*cluster, int32) {}, false},
 	} {
 		t.Run(test.name, func(t *testing.T) {

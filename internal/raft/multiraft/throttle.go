@@ -185,7 +185,7 @@ func (r *Replica) commitsWithout(replica uint64) bool {
 		// Raft marks all followers as inactive once every election timeout, until they answer
 		// again. So a follower that has everything counts as keeping up even if it is not marked as
 		// active. One whose log hangs stays active, and reports that it is ineligible.
-		active := pr.RecentActive && !r.lead.Unfit(id, r.tickCount)
+		active := pr.RecentActive && !r.lead.Ineligible(id, r.tickCount)
 		if id != replica && pr.State == tracker.StateReplicate && (active || pr.Match >= last) {
 			keepsUp[id] = true
 		}

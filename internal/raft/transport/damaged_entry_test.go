@@ -54,6 +54,6 @@ func TestADamagedEntryDoesNotBlockAPeer(t *testing.T) {
 	within(t, "another group's entry arrives", arrives(3, sound))
 
 	before := asked.Load()
-	c.Advance(sumItselfFor)
+	c.Advance(recomputeChecksumsFor)
 	within(t, "known checksums are used again", func() bool { return arrives(4, sound)() && asked.Load() > before })
 }

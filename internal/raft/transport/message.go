@@ -23,7 +23,7 @@ const (
 	KindLeaders
 	// KindEligibility tells the leader of a Raft group whether the sender should not lead
 	// (multiraft).
-	KindFitness
+	KindEligibility
 	// KindProof carries checksums of the applied log between the leader of a Raft group and its
 	// followers (partition).
 	KindProof

@@ -30,7 +30,7 @@ type outboxStream struct {
 
 func (b *outboxStream) attach(stream grpc.ClientStream) {
 	if b.refused {
-		b.refused, b.sumItself = false, b.cfg.Clock.Now().Add(sumItselfFor)
+		b.refused, b.sumItself = false, b.cfg.Clock.Now().Add(recomputeChecksumsFor)
 	}
 	b.answered()
 	until := b.sumItself

@@ -45,11 +45,11 @@ type session struct {
 }
 
 const (
-	formationPoll  = 50 * time.Millisecond  // interval of the check whether this node has joined a cluster
-	notFormedPause = 250 * time.Millisecond // longest pause while the peer belongs to no cluster
-	stableAfter    = time.Second            // a session that lasted this long resets the backoff
-	wakeGap        = 20 * time.Millisecond  // shortest time between attempts, even if the peer is woken
-	sumItselfFor   = 10 * time.Second       // how long Config.Checksum is not used after a peer has refused a frame
+	formationPoll         = 50 * time.Millisecond  // interval of the check whether this node has joined a cluster
+	notFormedPause        = 250 * time.Millisecond // longest pause while the peer belongs to no cluster
+	stableAfter           = time.Second            // a session that lasted this long resets the backoff
+	wakeGap               = 20 * time.Millisecond  // shortest time between attempts, even if the peer is woken
+	recomputeChecksumsFor = 10 * time.Second       // how long Config.Checksum is not used after a peer has refused a frame
 )
 
 // connect keeps a session open until the peer is removed.

@@ -39,18 +39,18 @@ func idOf(v *Version) id { return id{ContextOf(v.Subject), v.ID} }
 // The lists that it returns are valid until the next Apply, and must not be changed. The zero
 // value can only be read.
 type Catalog struct {
-	subjects map[string][]*Version // by rising version
-	byID     map[id][]slot
-	byNumber map[int32][]slot       // the same for all contexts together
-	bySum    map[string][]slot      // by GUID, and by Checksum if that differs
-	users    map[slot]map[slot]bool // the versions that name one as a reference
-	settings map[slot]Settings
-	highest  map[string]int32 // id, by context
-	retired  map[id]string    // the typedChecksum of ids that no version has any more
-	stored   map[slot]stored
-	bytes    int
-	usage    map[string]int // the same bytes by subject
-	sorted   []string       // the keys of subjects; nil until WithPrefix needs them, so that loading sorts nothing
+	subjects   map[string][]*Version // by rising version
+	byID       map[id][]slot
+	byNumber   map[int32][]slot       // the same for all contexts together
+	byChecksum map[string][]slot      // by GUID, and by Checksum if that differs
+	users      map[slot]map[slot]bool // the versions that name one as a reference
+	settings   map[slot]Settings
+	highest    map[string]int32 // id, by context
+	retired    map[id]string    // the typedChecksum of ids that no version has any more
+	stored     map[slot]stored
+	bytes      int
+	usage      map[string]int // the same bytes by subject
+	sorted     []string       // the keys of subjects; nil until WithPrefix needs them, so that loading sorts nothing
 	// Misplaced says that a record of Redpanda is not at the offset that it names. Redpanda would
 	// ignore it, but in a copy of the topic nothing tells whether it did.
 	Misplaced bool
@@ -59,7 +59,7 @@ type Catalog struct {
 // New returns the catalog of an empty topic.
 func New() *Catalog {
 	return &Catalog{
-		subjects: map[string][]*Version{}, byID: map[id][]slot{}, bySum: map[string][]slot{}, users: map[slot]map[slot]bool{},
+		subjects: map[string][]*Version{}, byID: map[id][]slot{}, byChecksum: map[string][]slot{}, users: map[slot]map[slot]bool{},
 		settings: map[slot]Settings{}, highest: map[string]int32{}, retired: map[id]string{}, stored: map[slot]stored{},
 		usage: map[string]int{}, byNumber: map[int32][]slot{},
 	}
@@ -83,12 +83,12 @@ func (c *Catalog) WithPrefix(prefix string) []string {
 
 // keepSorted is called when a subject has got or lost a version.
 func (c *Catalog) keepSorted(subject string) {
-	place, listed := slices.BinarySearch(c.sorted, subject)
+	position, listed := slices.BinarySearch(c.sorted, subject)
 	switch exists := len(c.subjects[subject]) > 0; {
 	case listed && !exists:
-		c.sorted = slices.Delete(c.sorted, place, place+1)
+		c.sorted = slices.Delete(c.sorted, position, position+1)
 	case exists && !listed && c.sorted != nil:
-		c.sorted = slices.Insert(c.sorted, place, subject)
+		c.sorted = slices.Insert(c.sorted, position, subject)
 	}
 }
 
@@ -116,13 +116,13 @@ func (c *Catalog) Latest(subject string) *Version {
 	return nil
 }
 
-func (c *Catalog) place(subject string, version int32) (int, bool) {
+func (c *Catalog) versionIndex(subject string, version int32) (int, bool) {
 	return slices.BinarySearchFunc(c.subjects[subject], version, func(v *Version, n int32) int { return cmp.Compare(v.Version, n) })
 }
 
 // Version returns a version, which may be deleted, or nil.
 func (c *Catalog) Version(subject string, version int32) *Version {
-	if i, ok := c.place(subject, version); ok {
+	if i, ok := c.versionIndex(subject, version); ok {
 		return c.subjects[subject][i]
 	}
 	return nil
@@ -156,7 +156,7 @@ func (c *Catalog) InAnyContext(name string, number int32) (first *Version) {
 func (c *Catalog) ByNumber(number int32) []*Version { return c.in(c.byNumber[number]) }
 
 // ByGUID returns the versions of all contexts with a GUID or a Checksum.
-func (c *Catalog) ByGUID(guid string) []*Version { return c.in(c.bySum[guid]) }
+func (c *Catalog) ByGUID(guid string) []*Version { return c.in(c.byChecksum[guid]) }
 
 // Users returns the versions that name v as a reference, with the deleted ones.
 func (c *Catalog) Users(v *Version) []*Version {
@@ -174,7 +174,7 @@ func (c *Catalog) Taken(v *Version) bool {
 		return !slices.ContainsFunc(have, v.Same)
 	}
 	sum, retired := c.retired[idOf(v)]
-	return retired && sum != v.typedSum()
+	return retired && sum != v.typedChecksum()
 }
 
 // Settings returns the Config or the Mode of a subject, of a context, or with "" the global one.
@@ -259,8 +259,8 @@ func Imports(v *Version, find func(subject string, version int32) (*Version, err
 }
 
 func (c *Catalog) add(v *Version) {
-	i, have := c.place(v.Subject, v.Version)
-	sum := v.Sum()
+	i, have := c.versionIndex(v.Subject, v.Version)
+	sum := v.Checksum()
 	if v.GUID = cmp.Or(v.GUID, sum); have {
 		if old := c.subjects[v.Subject][i]; old.ID == v.ID && old.GUID == v.GUID && old.Same(v) {
 			c.subjects[v.Subject][i] = v
@@ -281,8 +281,8 @@ func (c *Catalog) remove(s slot) {
 		return
 	}
 	list(c.subjects, s.subject, v, false)
-	if c.index(v, v.Sum(), false); c.byID[idOf(v)] == nil {
-		c.retired[idOf(v)] = v.typedSum()
+	if c.index(v, v.Checksum(), false); c.byID[idOf(v)] == nil {
+		c.retired[idOf(v)] = v.typedChecksum()
 	}
 }
 
@@ -291,9 +291,9 @@ func (c *Catalog) index(v *Version, sum string, add bool) {
 	c.keepSorted(v.Subject)
 	list(c.byID, idOf(v), slotOf(v), add)
 	list(c.byNumber, v.ID, slotOf(v), add)
-	list(c.bySum, sum, slotOf(v), add)
+	list(c.byChecksum, sum, slotOf(v), add)
 	if v.GUID != sum {
-		list(c.bySum, v.GUID, slotOf(v), add)
+		list(c.byChecksum, v.GUID, slotOf(v), add)
 	}
 	for _, r := range v.References {
 		target := slot{schemaKind, v.Target(r), r.Version}

@@ -146,7 +146,7 @@ func (c *Catalog) fill(s slot, value []byte) (known bool, err error) {
 		if v.Subject, v.Version = s.subject, s.version; v.Text == "" || v.Version < 1 || v.ID < 0 {
 			return false, errors.New("the record lacks the text, the version or the id of a schema")
 		}
-		v.Tidy()
+		v.Normalize()
 		c.add(v)
 	case s.kind == Config || s.kind == Mode:
 		var set Settings
@@ -263,7 +263,7 @@ func (i id) slot() slot {
 // reused.
 func (c *Catalog) Remove(versions []*Version) (out []Record) {
 	for _, v := range versions {
-		out = append(out, put(idOf(v).slot(), retirement{v.ID, v.typedSum(), v.Subject}))
+		out = append(out, put(idOf(v).slot(), retirement{v.ID, v.typedChecksum(), v.Subject}))
 		out = append(out, c.tombstones(slotOf(v))...)
 	}
 	if subject := versions[0].Subject; len(versions) == len(c.subjects[subject]) {

@@ -42,7 +42,7 @@ type Reference struct {
 func (v *Version) Type() schema.Type { return cmp.Or(v.SchemaType, schema.Avro) }
 
 // Normalize gives a canonical form to the fields that can be written in several ways.
-func (v *Version) Tidy() {
+func (v *Version) Normalize() {
 	if v.SchemaType == schema.Avro {
 		v.SchemaType = ""
 	}
@@ -79,7 +79,7 @@ func (v *Version) Same(o *Version) bool {
 }
 
 // Checksum returns the MD5 of text, references, metadata and rules in the form of a GUID.
-func (v *Version) Sum() string {
+func (v *Version) Checksum() string {
 	b := []byte(v.Text)
 	for _, r := range v.References {
 		b = binary.BigEndian.AppendUint32(append(b, r.Name+r.Subject...), uint32(r.Version))
@@ -88,7 +88,7 @@ func (v *Version) Sum() string {
 }
 
 // typedChecksum also tells apart schemas of different types with one text.
-func (v *Version) typedSum() string { return v.Sum() + string(v.SchemaType) }
+func (v *Version) typedChecksum() string { return v.Checksum() + string(v.SchemaType) }
 
 // Property returns a property of the metadata, empty if there is none.
 func (v *Version) Property(name string) string {

@@ -35,14 +35,14 @@ func Applies(t *metadata.Topic) bool {
 }
 
 // Check validates a batch for a topic. The error is that of lookUp, which is called at most once.
-func Check(t *metadata.Topic, batch []byte, lookUp Lookup) (*partition.Verdict, error) {
+func Check(t *metadata.Topic, batch []byte, lookUp Lookup) (*partition.ValidationResult, error) {
 	c := &check{parts: guardedParts(t)}
 	surveyed, err := record.Survey(batch, record.MaxInflated, headers, c.collect)
 	if err != nil {
 		// The partition reads the batch too, and normally answers with its own error.
-		return &partition.Verdict{Faults: []partition.RecordError{{Message: err.Error()}}}, nil
+		return &partition.ValidationResult{Faults: []partition.RecordError{{Message: err.Error()}}}, nil
 	}
-	verdict := &partition.Verdict{Surveyed: surveyed}
+	result := &partition.ValidationResult{Surveyed: surveyed}
 	if len(c.claims) > 0 {
 		denied, err := lookUp(c.claims)
 		if err != nil {
@@ -50,8 +50,8 @@ func Check(t *metadata.Topic, batch []byte, lookUp Lookup) (*partition.Verdict, 
 		}
 		c.deny(denied)
 	}
-	verdict.Faults = c.firstFaults()
-	return verdict, nil
+	result.Faults = c.firstFaults()
+	return result, nil
 }
 
 // check is the state of one Check.

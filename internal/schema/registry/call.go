@@ -186,7 +186,7 @@ func (c *call) parsePosted() error {
 	}
 	v.Subject = c.subject
 	v.Version = max(v.Version, 0)
-	v.Tidy()
+	v.Normalize()
 	return nil
 }
 

@@ -21,18 +21,18 @@ import (
 // verify.go has the leader's part.
 
 // maxCachedClaims bounds the confirmed claims that a node caches.
-const maxProofs = 32 << 10
+const maxCachedClaims = 32 << 10
 
 // claimCache has the claims that the leader has confirmed. They do not expire, so that they hold while there is no
 // leader. Instead they are verified again in the background.
-type proofs struct {
+type claimCache struct {
 	mu       sync.RWMutex
 	topic    uuid.UUID              // the id of the topic _schemas that they come from
 	subjects map[guard.Claim]string // the subject that makes a claim true, without its context
 }
 
 // lacking returns the claims that are not cached for the given _schemas topic, which may be nil.
-func (p *proofs) lacking(topic *metadata.Topic, claims []guard.Claim) (out []guard.Claim) {
+func (p *claimCache) lacking(topic *metadata.Topic, claims []guard.Claim) (out []guard.Claim) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	if topic == nil || topic.ID != p.topic {
@@ -47,7 +47,7 @@ func (p *proofs) lacking(topic *metadata.Topic, claims []guard.Claim) (out []gua
 }
 
 // update stores the leader's answer about some claims, and returns the false ones.
-func (p *proofs) update(topic uuid.UUID, claims []guard.Claim, subjects []string) (denied []guard.Claim) {
+func (p *claimCache) update(topic uuid.UUID, claims []guard.Claim, subjects []string) (denied []guard.Claim) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.topic != topic {
@@ -63,7 +63,7 @@ func (p *proofs) update(topic uuid.UUID, claims []guard.Claim, subjects []string
 		p.subjects[claim] = subjects[i]
 	}
 	for claim := range p.subjects { // The order is random.
-		if len(p.subjects) <= maxProofs {
+		if len(p.subjects) <= maxCachedClaims {
 			break
 		}
 		delete(p.subjects, claim)
@@ -76,7 +76,7 @@ func (p *proofs) update(topic uuid.UUID, claims []guard.Claim, subjects []string
 // waits for the leader, and fails after the timeout.
 func (r *Registry) Deny(ctx context.Context, claims []guard.Claim, timeout time.Duration) ([]guard.Claim, error) {
 	topic := r.topic()
-	claims = r.proofs.lacking(topic, claims)
+	claims = r.confirmedClaims.lacking(topic, claims)
 	if len(claims) == 0 {
 		return nil, nil
 	}
@@ -96,8 +96,8 @@ func (r *Registry) Deny(ctx context.Context, claims []guard.Claim, timeout time.
 	if err != nil {
 		return nil, err
 	}
-	r.startReview.Do(func() { r.workers.Go(r.keepReviewing) })
-	return r.proofs.update(topic.ID, claims, subjects), nil
+	r.startRevalidation.Do(func() { r.workers.Go(r.keepRevalidating) })
+	return r.confirmedClaims.update(topic.ID, claims, subjects), nil
 }
 
 // askToVerify returns the answer of verifyClaims.
@@ -117,18 +117,18 @@ func (r *Registry) askToVerify(ctx context.Context, claims []guard.Claim) (subje
 }
 
 // keepRevalidating runs until the registry is closed.
-func (r *Registry) keepReviewing() {
+func (r *Registry) keepRevalidating() {
 	for clock.Sleep(r.ctx, r.cfg.Clock, cacheAge/2) == nil {
-		r.review()
+		r.revalidate()
 	}
 }
 
 // revalidate evicts the claims whose versions have been deleted permanently.
-func (r *Registry) review() {
-	r.proofs.mu.RLock()
-	from := r.proofs.topic
-	known := maps.Clone(r.proofs.subjects)
-	r.proofs.mu.RUnlock()
+func (r *Registry) revalidate() {
+	r.confirmedClaims.mu.RLock()
+	from := r.confirmedClaims.topic
+	known := maps.Clone(r.confirmedClaims.subjects)
+	r.confirmedClaims.mu.RUnlock()
 	for claims := range slices.Chunk(slices.Collect(maps.Keys(known)), guard.MaxClaims) {
 		if topic := r.topic(); !topic.OfRegistry() || topic.ID != from {
 			return
@@ -142,6 +142,6 @@ func (r *Registry) review() {
 		if err != nil {
 			return // The claims stay cached until the next attempt.
 		}
-		r.proofs.update(from, claims, subjects)
+		r.confirmedClaims.update(from, claims, subjects)
 	}
 }

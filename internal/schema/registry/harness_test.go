@@ -48,15 +48,15 @@ func setMode(t *testing.T, all *catalog.Catalog, scope, mode string) {
 
 // describe lists a subject's versions as NUMBER:ID, the soft-deleted ones in parentheses.
 func describe(versions []*catalog.Version) string {
-	var words []string
+	var tokenHash []string
 	for _, v := range versions {
 		word := fmt.Sprintf("%d:%d", v.Version, v.ID)
 		if v.Deleted {
 			word = "(" + word + ")"
 		}
-		words = append(words, word)
+		tokenHash = append(tokenHash, word)
 	}
-	return strings.Join(words, " ")
+	return strings.Join(tokenHash, " ")
 }
 
 // wantCode fails unless err is a refusal with the code, or nil if the code is 0.

@@ -78,7 +78,7 @@ func (n *candidate) findEquivalent(among []*catalog.Version) (found *catalog.Ver
 	if len(among) == 0 {
 		return nil, nil
 	}
-	normal, essence := n.parsed.Normal(), n.parsed.Essence()
+	normal, looseHash := n.parsed.Normal(), n.parsed.LooseHash()
 	for _, v := range slices.Backward(among) {
 		writtenOut := mayBeWrittenOut(v, n.version)
 		if !writtenOut && !sameExceptText(v, &n.version) {
@@ -90,7 +90,7 @@ func (n *candidate) findEquivalent(among []*catalog.Version) (found *catalog.Ver
 			return nil, err
 		case stored.normal == normal && (n.normalizes() || stored.foreign):
 			return v, nil
-		case stored.essence == essence && (n.normalizes() || stored.foreign || stored.sorted || writtenOut):
+		case stored.looseHash == looseHash && (n.normalizes() || stored.foreign || stored.sorted || writtenOut):
 			found = cmp.Or(found, v)
 		}
 	}
@@ -113,7 +113,7 @@ func (n *candidate) findUnreadable(among []*catalog.Version, refusal error) (*ca
 	if !isRefusal(refusal) {
 		return nil, refusal
 	}
-	words := schema.Words(n.version.Text)
+	tokenHash := schema.TokenHash(n.version.Text)
 	for _, v := range slices.Backward(among) {
 		if !sameExceptText(v, &n.version) {
 			continue
@@ -122,7 +122,7 @@ func (n *candidate) findUnreadable(among []*catalog.Version, refusal error) (*ca
 		if err != nil {
 			return nil, err
 		}
-		if stored.words == words {
+		if stored.tokenHash == tokenHash {
 			return v, nil
 		}
 	}
@@ -164,7 +164,7 @@ func sortedByName(references []catalog.Reference) []catalog.Reference {
 // fingerprint tells whether a stored version has the same schema as a posted one. That of a version which can't be
 // parsed has only the hash of its tokens.
 type fingerprint struct {
-	normal, essence, words [sha256.Size]byte // see schema.Schema.Normal, LooseHash and schema.TokenHash
+	normal, looseHash, tokenHash [sha256.Size]byte // see schema.Schema.Normal, LooseHash and schema.TokenHash
 	// foreign says that another registry has printed the text, which may have changed its order.
 	foreign bool
 	// sorted says that the text is normalized, here or by another registry, so its first order is lost.
@@ -209,17 +209,17 @@ func (f *fingerprints) of(l *leader, v *catalog.Version, resolved bool) (fingerp
 func computeFingerprint(l *leader, v *catalog.Version, resolved bool) (fingerprint, error) {
 	parsed, err := l.parseStored(v)
 	if errors.Is(err, errUnreadable) || isRefusal(err) {
-		return fingerprint{words: schema.Words(v.Text)}, nil
+		return fingerprint{tokenHash: schema.TokenHash(v.Text)}, nil
 	}
 	if err != nil {
 		return fingerprint{}, err
 	}
 	if resolved {
-		return fingerprint{essence: parsed.ResolvedEssence()}, nil
+		return fingerprint{looseHash: parsed.ResolvedLooseHash()}, nil
 	}
 	printed, _ := parsed.Print() // A text that can't be printed here counts as foreign.
 	normalized, _ := parsed.PrintNormalized()
 	return fingerprint{
-		normal: parsed.Normal(), essence: parsed.Essence(), foreign: printed != v.Text, sorted: normalized == v.Text,
+		normal: parsed.Normal(), looseHash: parsed.LooseHash(), foreign: printed != v.Text, sorted: normalized == v.Text,
 	}, nil
 }

@@ -63,7 +63,7 @@ func (n *candidate) normalizedReferences() []catalog.Reference {
 		return n.references
 	}
 	parsed, err := n.call.leader.parseStored(&sorted)
-	if err != nil || parsed.ResolvedEssence() != n.parsed.ResolvedEssence() {
+	if err != nil || parsed.ResolvedLooseHash() != n.parsed.ResolvedLooseHash() {
 		return n.references
 	}
 	return sorted.References
@@ -136,7 +136,7 @@ func decideAddition(all *catalog.Catalog, v catalog.Version, floor int32) (decis
 	} else {
 		highest := all.Highest(catalog.ContextOf(v.Subject))
 		v.ID = max(highest, floor) + 1
-		v.GUID = v.Sum()
+		v.GUID = v.Checksum()
 	}
 	return decideStorage(all, &v)
 }
@@ -145,7 +145,7 @@ func decideAddition(all *catalog.Catalog, v catalog.Version, floor int32) (decis
 // schema, or nil.
 func sameSchemaInContext(all *catalog.Catalog, v *catalog.Version) *catalog.Version {
 	context := catalog.ContextOf(v.Subject)
-	for _, other := range all.ByGUID(v.Sum()) {
+	for _, other := range all.ByGUID(v.Checksum()) {
 		if catalog.ContextOf(other.Subject) == context && other.Same(v) {
 			return other
 		}
@@ -190,7 +190,7 @@ func decideImport(all *catalog.Catalog, v catalog.Version) (decision, error) {
 	if given, err := uuid.Parse(v.GUID); err == nil {
 		v.GUID = given.String()
 	} else {
-		v.GUID = v.Sum()
+		v.GUID = v.Checksum()
 	}
 	return decideStorage(all, &v)
 }

@@ -101,8 +101,8 @@ func TestAnImportKeepsAValidGUID(t *testing.T) {
 	posted := stored("s", 1, 1, "a")
 	for given, want := range map[string]string{
 		"ABCDEF01-0000-0000-0000-000000000001": "abcdef01-0000-0000-0000-000000000001",
-		"not a GUID":                           posted.Sum(),
-		"":                                     posted.Sum(),
+		"not a GUID":                           posted.Checksum(),
+		"":                                     posted.Checksum(),
 	} {
 		posted.GUID = given
 		d, err := decideImport(catalog.New(), posted)

@@ -100,13 +100,13 @@ type Registry struct {
 	runtime                   *coord.Runtime
 	smallParsers, largeParser Turns
 	cache                     cache
-	proofs                    proofs
+	confirmedClaims           claimCache
 
-	start       sync.Once // starts the loader with the first request
-	startReview sync.Once // starts the revalidation of cached claims with the first lookup
-	workers     clock.Group
-	ctx         context.Context
-	cancel      context.CancelFunc
+	start             sync.Once // starts the loader with the first request
+	startRevalidation sync.Once // starts the revalidation of cached claims with the first lookup
+	workers           clock.Group
+	ctx               context.Context
+	cancel            context.CancelFunc
 }
 
 // New returns a Registry, which does nothing until its first request.
@@ -159,7 +159,7 @@ func (r *Registry) Wake() { r.runtime.Wake() }
 func (r *Registry) Close() {
 	r.cancel()
 	r.start.Do(func() {}) // No request can start the loader from now on.
-	r.startReview.Do(func() {})
+	r.startRevalidation.Do(func() {})
 	r.workers.Wait()
 }
 

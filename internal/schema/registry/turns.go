@@ -66,13 +66,13 @@ func (t *Turns) pass(ctx context.Context, name string, width int) (leave func(),
 func (t *Turns) leave(name string, width int, own chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	place := slices.Index(t.queues[name], own)
-	queue := slices.Delete(t.queues[name], place, place+1)
+	position := slices.Index(t.queues[name], own)
+	queue := slices.Delete(t.queues[name], position, position+1)
 	t.queues[name] = queue
 	switch {
 	case len(queue) == 0:
 		delete(t.queues, name)
-	case place < width && len(queue) >= width:
+	case position < width && len(queue) >= width:
 		close(queue[width-1])
 	}
 }

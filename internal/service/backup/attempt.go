@@ -51,7 +51,7 @@ func (s *Service) complete(ctx context.Context, b objformat.Backup) error {
 			return err
 		}
 	}
-	if r.oneMoment {
+	if r.pointInTime {
 		if err := objformat.Put(ctx, s.store, b.Key(objformat.Moment), nil); err != nil {
 			return err
 		}
@@ -59,16 +59,16 @@ func (s *Service) complete(ctx context.Context, b objformat.Backup) error {
 	if err := s.mark(ctx, b, objformat.Done, r.Manifest); err != nil {
 		return err
 	}
-	s.log.Info("a backup is complete", "backup", b.Name, "topics", len(r.Topics), "bytes", b.Bytes, "one_moment", r.oneMoment)
+	s.log.Info("a backup is complete", "backup", b.Name, "topics", len(r.Topics), "bytes", b.Bytes, "one_moment", r.pointInTime)
 	return nil
 }
 
 // result is what an attempt has pinned.
 type result struct {
 	objformat.Manifest
-	bytes     int64
-	deleted   []string // the topics that were deleted before they were pinned
-	oneMoment bool
+	bytes       int64
+	deleted     []string // the topics that were deleted before they were pinned
+	pointInTime bool
 }
 
 // groupsOf returns the Raft groups of some topics of an image.

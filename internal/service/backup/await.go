@@ -82,11 +82,11 @@ type waiting struct {
 func (w waiting) check(tick time.Duration) error {
 	switch {
 	case w.lost != "":
-		return fmt.Errorf("%w: %s", errVoid, w.lost)
+		return fmt.Errorf("%w: %s", errRoundInvalid, w.lost)
 	case w.mixed && w.step != tier.StepOwnEnd:
-		return fmt.Errorf("%w: a node runs an older release", errVoid)
+		return fmt.Errorf("%w: a node runs an older release", errRoundInvalid)
 	case w.step.NeedsCut() && w.obstacle != "" && w.idleTicks > blockedCutTicks:
-		return fmt.Errorf("%w: %s", errVoid, w.obstacle)
+		return fmt.Errorf("%w: %s", errRoundInvalid, w.obstacle)
 	case w.idleTicks > progressTimeoutTicks:
 		return fmt.Errorf("%w for %v; %s", errStuck, progressTimeoutTicks*tick, w.note())
 	}

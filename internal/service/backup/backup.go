@@ -71,7 +71,7 @@ func New(cfg Config) *Service {
 }
 
 // periodicTask is a task that the controller's node repeats.
-type duty struct {
+type periodicTask struct {
 	name  string        // appears in logs and in the status
 	every time.Duration // the pause after a success
 	// whileUnusable says that the task runs only while the bucket can't be used. All others run only while it can.
@@ -82,11 +82,11 @@ type duty struct {
 // Run works until ctx ends.
 func (s *Service) Run(ctx context.Context) {
 	g := clock.Group{Clock: s.clock}
-	for _, d := range []duty{
+	for _, d := range []periodicTask{
 		{name: "claiming the bucket", every: s.Tier.Tick, whileUnusable: true, do: s.claimIfWanted},
 		{name: "saving the metadata", every: s.Tier.Check, do: s.saveImage},
 		{name: "making backups", do: s.followSchedule},
-		{name: "clearing deleted topics away", every: s.Tier.Grace, do: s.tidy},
+		{name: "clearing deleted topics away", every: s.Tier.Grace, do: s.cleanUp},
 	} {
 		g.Go(func() { s.repeat(ctx, d) })
 	}
@@ -94,7 +94,7 @@ func (s *Service) Run(ctx context.Context) {
 }
 
 // repeat runs a task at its intervals until ctx ends. After a failure it retries with exponential backoff.
-func (s *Service) repeat(ctx context.Context, d duty) {
+func (s *Service) repeat(ctx context.Context, d periodicTask) {
 	var due time.Time
 	backoff := s.Tier.Tick
 	for clock.Sleep(ctx, s.clock, s.Tier.Tick/2) == nil {
@@ -119,7 +119,7 @@ func (s *Service) repeat(ctx context.Context, d duty) {
 }
 
 // recordOutcome keeps the outcome of a task for reports. Of consecutive failures it logs the first.
-func (s *Service) recordOutcome(ctx context.Context, d duty, err error) {
+func (s *Service) recordOutcome(ctx context.Context, d periodicTask, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil && s.failures[d.name] == nil && ctx.Err() == nil {

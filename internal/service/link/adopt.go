@@ -109,12 +109,12 @@ func (c *command) adoptedMirror(t *metadata.Topic, from *sourceTopic, promoted *
 
 // checkAdoptable returns nil if a topic has exactly the records with which its copy was promoted.
 func checkAdoptable(t *metadata.Topic, promoted *metadata.Mirror, here reports) error {
-	remedy := "delete the topic, which is then copied anew"
+	suggestion := "delete the topic, which is then copied anew"
 	if t.OfRegistry() {
-		remedy = "after setting its schema.registry=false, " + remedy
+		suggestion = "after setting its schema.registry=false, " + suggestion
 	}
 	if promoted.Failed || len(promoted.Ends) != len(t.Partitions) {
-		return fmt.Errorf("the copy of %s had failed, or lacked partitions: save what you need, and %s", t.Name, remedy)
+		return fmt.Errorf("the copy of %s had failed, or lacked partitions: save what you need, and %s", t.Name, suggestion)
 	}
 	var differences []error
 	for i, end := range promoted.Ends {
@@ -135,5 +135,5 @@ func checkAdoptable(t *metadata.Topic, promoted *metadata.Mirror, here reports) 
 	if differences == nil {
 		return nil
 	}
-	return fmt.Errorf("%w, and %s", errors.Join(differences...), remedy)
+	return fmt.Errorf("%w, and %s", errors.Join(differences...), suggestion)
 }

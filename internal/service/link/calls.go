@@ -29,7 +29,7 @@ type Request struct {
 	// Starts are the start offsets of share groups, by group id. They are committed with group.CopyStarts.
 	Starts map[string][]group.CopiedStarts `json:",omitempty"`
 	// Places asks for which of these pairs of group and partition this cluster has a committed or start offset.
-	Places []place `json:",omitempty"`
+	Places []groupPartition `json:",omitempty"`
 	// Releases let partition leaders advance their log start offsets. The keys are Raft groups.
 	Releases map[uint64]release `json:",omitempty"`
 	// HighestSchema asks the leader of the _schemas mirror for the highest schema id in it.
@@ -49,10 +49,10 @@ type Response struct {
 	Obstacles       []adminapi.Obstacle `json:",omitempty"`
 	Cluster         string              // the source's id, after a probe
 	Compared        adminapi.Compared
-	Kept            groupsByTopic `json:",omitempty"` // see uncopied
-	Queues          queueStarts   `json:",omitempty"`
-	HighestSchema   int32         `json:",omitempty"`
-	Filled          []place       `json:",omitempty"` // answers Request.Places
+	Kept            groupsByTopic    `json:",omitempty"` // see uncopied
+	Queues          queueStarts      `json:",omitempty"`
+	HighestSchema   int32            `json:",omitempty"`
+	Filled          []groupPartition `json:",omitempty"` // answers Request.Places
 }
 
 // report is what a leader says about a partition. It has only committed facts, so the report of a
@@ -91,11 +91,11 @@ func (s *Service) Handle(ctx context.Context, req Request) (Response, error) {
 	case req.Probe:
 		resp.Cluster, err = s.probe(ctx, req.Link)
 	case req.Offsets != nil:
-		resp.Kept, err = commitPositions(ctx, s, req.Offsets, group.Copy)
+		resp.Kept, err = commitOffsets(ctx, s, req.Offsets, group.Copy)
 	case req.Starts != nil:
-		resp.Kept, err = commitPositions(ctx, s, req.Starts, group.CopyStarts)
+		resp.Kept, err = commitOffsets(ctx, s, req.Starts, group.CopyStarts)
 	case req.Places != nil:
-		resp.Filled = s.filledPlaces(ctx, req.Places)
+		resp.Filled = s.filterSynced(ctx, req.Places)
 	case req.Releases != nil:
 		s.takeReleases(req.Releases)
 	case req.HighestSchema:

@@ -114,14 +114,14 @@ func mirroredConfigs(r describedConfigs, o *outcome) map[string]string {
 
 // firstConfigs returns the configs of new mirrors by topic. It notes every config that is set at the
 // source, on the topic or its brokers, and is not copied.
-func firstConfigs(topics []describedConfigs, hasBucket, withGuards bool, o *outcome) map[string]map[string]string {
+func firstConfigs(topics []describedConfigs, hasBucket, withValidation bool, o *outcome) map[string]map[string]string {
 	out := map[string]map[string]string{}
 	leftOut := map[string][]string{} // topics by config
 	var untiered []string
 	for _, r := range topics {
 		values := mirroredConfigs(r, o)
-		if withGuards {
-			maps.Copy(values, guardsOf(r, o))
+		if withValidation {
+			maps.Copy(values, validationConfigsOf(r, o))
 		}
 		tiered := isOn(valueOf(r, config.RemoteEnable)) && r.ResourceName != metadata.SchemasTopic
 		if tiered && hasBucket {

@@ -34,7 +34,7 @@ func TestTheConfigsOfANewMirror(t *testing.T) {
 		{"both kinds", values{timestampDifference: "5", before: unbounded, after: "7"}, values{before: "5", after: "7"}, true, ""},
 		{"tiered", tiered, tiered, true, ""},
 		{"tiered without a bucket", tiered, nil, false, "[t] are tiered at the source"},
-		{"a guard without the schemas", values{guardConfigs[0]: "true"}, nil, true, "schema.validation of [t] is not copied"},
+		{"a guard without the schemas", values{validationConfigs[0]: "true"}, nil, true, "schema.validation of [t] is not copied"},
 		{"another config", values{"flush.ms": "1"}, nil, true, "flush.ms of [t] is not copied"},
 	} {
 		var o outcome
@@ -51,7 +51,7 @@ func TestTheConfigsOfANewMirror(t *testing.T) {
 func TestANewMirrorGetsOnlyTheGuardsThatAreSet(t *testing.T) {
 	for from, want := range map[kmsg.ConfigSource]bool{kmsg.ConfigSourceDynamicTopicConfig: true, kmsg.ConfigSourceDefaultConfig: false} {
 		var o outcome
-		got := firstConfigs([]describedConfigs{describedWith(from, values{guardConfigs[0]: "false"})}, false, true, &o)["t"]
+		got := firstConfigs([]describedConfigs{describedWith(from, values{validationConfigs[0]: "false"})}, false, true, &o)["t"]
 		checkFindings(t, from.String(), o, "")
 		if config.HasGuardConfigs(got) != want {
 			t.Errorf("%s: the mirror gets %v", from, got)
@@ -89,16 +89,16 @@ func TestAGroupsConfigChangesOnlyWithTheSources(t *testing.T) {
 }
 
 func TestTheSourceDirectsDeadLettersOnlyToItsOwnTopics(t *testing.T) {
-	for letters, note := range map[string]string{"dlq.copied": "", "dlq.own": "does not copy dlq.own"} {
-		set := values{config.DeadLetterTopic: letters, config.DeadLetterCopy: "true"}
+	for deadLetterTopic, note := range map[string]string{"dlq.copied": "", "dlq.own": "does not copy dlq.own"} {
+		set := values{config.DeadLetterTopic: deadLetterTopic, config.DeadLetterCopy: "true"}
 		var o outcome
 		got := copyableGroupConfigs(describedWith(kmsg.ConfigSourceGroupConfig, set), func(name string) bool { return name == "dlq.copied" }, &o)
-		checkFindings(t, letters, o, note)
+		checkFindings(t, deadLetterTopic, o, note)
 		if note != "" {
 			set = nil
 		}
 		if !maps.Equal(got, set) {
-			t.Errorf("%s: %v, want %v", letters, got, set)
+			t.Errorf("%s: %v, want %v", deadLetterTopic, got, set)
 		}
 	}
 }

@@ -12,10 +12,10 @@ import (
 
 // batchAt returns a batch with one record for each letter of a text. A dot stands for a record that
 // compaction has removed.
-func batchAt(t *testing.T, base int64, epoch int32, letters string) []byte {
+func batchAt(t *testing.T, base int64, epoch int32, deadLetterTopic string) []byte {
 	t.Helper()
 	builder := record.NewBuilder()
-	for i, letter := range []byte(letters) {
+	for i, letter := range []byte(deadLetterTopic) {
 		if letter != '.' {
 			builder.AddAt(int32(i), 1000, nil, []byte{letter})
 		}

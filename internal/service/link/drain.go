@@ -189,7 +189,7 @@ func (d *driver) copyLastChanges(ctx context.Context, topics []*metadata.Topic) 
 	o.problem("copying ACLs", d.copyACLs(ctx, &o))
 	o.problem("copying groups' configs", d.copyGroupConfigs(ctx, &o))
 	o.problem("copying the schema id floor", d.copySchemaFloor(ctx))
-	groups, err := d.copyLastPositions(ctx, topics)
+	groups, err := d.copyFinalOffsets(ctx, topics)
 	o.problem("copying groups' offsets", err)
 	if len(o.problems) > 0 {
 		return uncopied{}, errors.New(o.problems[0])

@@ -23,26 +23,26 @@ type driver struct {
 	// groups are the source's groups that had offsets, or were listed since their offsets were last
 	// read. They are remembered because a group whose coordinator is moving is in no broker's list.
 	groups map[string]sourceGroup
-	positions
+	offsetSync
 	// drains are the planned promotions, by the ids of their topics.
 	drains map[uuid.UUID]*drain
 }
 
 // offsetSync is the in-memory state of the consumer offset sync. After a controller change, the new driver starts over.
-type positions struct {
+type offsetSync struct {
 	// waiting is the pending offset snapshot, or nil. awaited are the topics that must catch up before it is installed.
-	waiting *reading
+	waiting *offsetSnapshot
 	awaited []string
 	// newest is the latest snapshot. synced has those of its group partitions that already have an offset in this
 	// cluster.
-	newest *reading
-	filled map[place]bool
+	newest *offsetSnapshot
+	synced map[groupPartition]bool
 	// readAt is when a snapshot was last read from the source.
 	readAt time.Time
 	// exemptUntil, kept and installErr are the outcome of installing the last snapshot.
-	excused    offsets
-	kept       groupsByTopic
-	installErr error
+	exemptUntil offsets
+	kept        groupsByTopic
+	installErr  error
 	// startsHeld is for how long log start offsets have been held back: the time since all groups were last synced. It
 	// is counted like offsetSnapshot.waited.
 	startsHeld time.Duration
@@ -71,10 +71,10 @@ func (d *driver) standBy() {
 	d.source.close()
 	d.version = 0
 	d.drains = nil
-	d.positions = positions{}
-	d.findings.set(dutyTopics, outcome{})
-	d.findings.set(dutyOffsets, outcome{})
-	d.findings.set(dutyDraining, outcome{})
+	d.offsetSync = offsetSync{}
+	d.findings.set(taskTopics, outcome{})
+	d.findings.set(taskOffsets, outcome{})
+	d.findings.set(taskDraining, outcome{})
 }
 
 // step does the tasks that are due.
@@ -83,17 +83,17 @@ func (d *driver) step(ctx context.Context) {
 	changed := d.version != version
 	d.version = version
 	if changed || !d.Clock.Now().Before(d.topicsAt) {
-		d.findings.set(dutyTopics, d.topicsPass(ctx))
+		d.findings.set(taskTopics, d.topicsPass(ctx))
 	}
 	if changed || !d.Clock.Now().Before(d.offsetsAt) {
-		d.findings.set(dutyOffsets, d.offsetsPass(ctx))
+		d.findings.set(taskOffsets, d.offsetsPass(ctx))
 	} else if d.waiting != nil {
 		d.installIfReady(ctx)
 		if d.waiting == nil {
-			_ = d.nameUnplaced(ctx) // The next pass tries again, and reports the error.
+			_ = d.storeUnsynced(ctx) // The next pass tries again, and reports the error.
 		}
 	}
-	d.findings.set(dutyDraining, d.drain(ctx))
+	d.findings.set(taskDraining, d.drain(ctx))
 }
 
 // topicsPass copies topics, configs and ACLs, and sets the time of the next pass.
@@ -117,8 +117,8 @@ const failuresToReport = 3
 // offsetsPass copies the groups' offsets, watches the promoted topics, and sets the time of the next pass.
 func (d *driver) offsetsPass(ctx context.Context) outcome {
 	var o outcome
-	o.problem("copying groups' offsets", d.followPositions(ctx))
-	d.notePositions(&o)
+	o.problem("copying groups' offsets", d.syncOffsets(ctx))
+	d.noteOffsetSync(&o)
 	o.problem("watching the promoted topics at the source", d.watchPromoted(ctx, &o))
 	d.offsetsAt = d.Clock.Now().Add(d.OffsetsEvery)
 	if o.problems == nil {

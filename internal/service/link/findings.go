@@ -44,14 +44,14 @@ func shorten(lines []string) []string {
 }
 
 // periodicTask identifies one of the recurring tasks that the controller's node runs for a link.
-type duty int
+type periodicTask int
 
 const (
-	dutyTopics duty = iota
-	dutyOffsets
-	dutyDraining
-	dutyPromoting
-	dutyCount
+	taskTopics periodicTask = iota
+	taskOffsets
+	taskDraining
+	taskPromoting
+	taskCount
 )
 
 // findings holds the problems and notes from the last run of each periodic task.
@@ -59,11 +59,11 @@ type findings struct {
 	log *slog.Logger
 
 	mu   sync.Mutex
-	last [dutyCount]outcome
+	last [taskCount]outcome
 }
 
 // set replaces the outcome of a task, and logs its new problems.
-func (f *findings) set(d duty, o outcome) {
+func (f *findings) set(d periodicTask, o outcome) {
 	o.problems = shorten(o.problems)
 	o.notes = shorten(o.notes)
 	f.mu.Lock()

@@ -24,16 +24,16 @@ type side struct {
 
 // fingerprint identifies a record's content for a comparison.
 type fingerprint struct {
-	offset  int64
-	sum     uint64
-	aborted bool
+	offset   int64
+	checksum uint64
+	aborted  bool
 }
 
 type abortedTransaction = kmsg.FetchResponseTopicPartitionAbortedTransaction
 
 var (
-	sumSeed   = maphash.MakeSeed()
-	errEnough = errors.New("enough records")
+	checksumSeed = maphash.MakeSeed()
+	errEnough    = errors.New("enough records")
 )
 
 // readSide reads the records from an offset on in a response to a fetch of committed records. Such a response has the
@@ -73,16 +73,16 @@ func (s *side) addRecords(b batch, from int64, aborted bool) error {
 			return errEnough
 		}
 		if offset >= from {
-			s.records = append(s.records, fingerprint{offset: offset, sum: sumOf(&r), aborted: aborted})
+			s.records = append(s.records, fingerprint{offset: offset, checksum: checksumOf(&r), aborted: aborted})
 		}
 		return nil
 	})
 }
 
 // checksumOf returns a hash of a record's timestamp, key, value and headers. It distinguishes null from empty.
-func sumOf(r *record.Record) uint64 {
+func checksumOf(r *record.Record) uint64 {
 	var h maphash.Hash
-	h.SetSeed(sumSeed)
+	h.SetSeed(checksumSeed)
 	maphash.WriteComparable(&h, r.Timestamp)
 	add := func(fields ...[]byte) {
 		for _, b := range fields {

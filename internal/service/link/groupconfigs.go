@@ -93,12 +93,12 @@ func copyableGroupConfigs(r kmsg.DescribeConfigsResponseResource, copiesTopic fu
 	if kept, ok := values[config.ShareKeep]; ok {
 		values[config.ShareKeep] = config.KeptOnly(kept, copiesTopic)
 	}
-	letters := strings.TrimSpace(values[config.DeadLetterTopic])
-	if letters != "" && copiesTopic(letters) {
+	deadLetterTopic := strings.TrimSpace(values[config.DeadLetterTopic])
+	if deadLetterTopic != "" && copiesTopic(deadLetterTopic) {
 		return values
 	}
-	if letters != "" {
-		o.note("group %q lacks its dead-letter queue configs, because the link does not copy %s", r.ResourceName, letters)
+	if deadLetterTopic != "" {
+		o.note("group %q lacks its dead-letter queue configs, because the link does not copy %s", r.ResourceName, deadLetterTopic)
 	}
 	delete(values, config.DeadLetterTopic)
 	delete(values, config.DeadLetterCopy)
@@ -124,7 +124,7 @@ func groupConfigOps(copied, atSource, here map[string]string) []config.Op {
 
 // copyGroupConfigs makes the groups' configs follow the source's.
 func (d *driver) copyGroupConfigs(ctx context.Context, o *outcome) error {
-	if !keepsStandbys(d.Image()) {
+	if !supportsStandbys(d.Image()) {
 		return nil
 	}
 	atSource, err := d.source.groupConfigs(ctx, d.link(), o)

@@ -52,7 +52,7 @@ func (u uncopied) warning(topic string) string {
 
 // installOffsets commits the offsets of a snapshot in this cluster. A group that fails does not block the others, and
 // the first error is returned. See offsetPass for final.
-func (d *driver) installPositions(ctx context.Context, r *reading, here Response, final bool) (uncopied, error) {
+func (d *driver) installOffsets(ctx context.Context, r *offsetSnapshot, here Response, final bool) (uncopied, error) {
 	pass, err := newOffsetPass(r.topics, r.md, here.Reports, final)
 	if err != nil {
 		return uncopied{}, err
@@ -82,11 +82,11 @@ func (d *driver) installPositions(ctx context.Context, r *reading, here Response
 		}
 	}
 	for ids := range slices.Chunk(slices.Sorted(maps.Keys(committed)), groupsAtOnce) {
-		err := d.sendPositions(ctx, ids, pass.kept, func(ids []string) Request { return Request{Offsets: pick(committed, ids)} })
+		err := d.sendOffsets(ctx, ids, pass.kept, func(ids []string) Request { return Request{Offsets: pick(committed, ids)} })
 		first = cmp.Or(first, err)
 	}
 	for ids := range slices.Chunk(slices.Sorted(maps.Keys(starts)), groupsAtOnce) {
-		err := d.sendPositions(ctx, ids, pass.kept, func(ids []string) Request { return Request{Starts: pick(starts, ids)} })
+		err := d.sendOffsets(ctx, ids, pass.kept, func(ids []string) Request { return Request{Starts: pick(starts, ids)} })
 		first = cmp.Or(first, err)
 	}
 	return pass.uncopied, first
@@ -140,7 +140,7 @@ func (p *offsetPass) convert(g *kmsg.OffsetFetchResponseGroup, hasMembers bool) 
 			continue
 		}
 		for _, o := range rt.Partitions {
-			offset, missing := p.position(t, o.Partition, o.Offset, o.ErrorCode)
+			offset, missing := p.localOffset(t, o.Partition, o.Offset, o.ErrorCode)
 			err = cmp.Or(missing, err)
 			if offset >= 0 {
 				out = append(out, group.Copied{Version: t.Mirror.Version, CommitPartition: group.CommitPartition{
@@ -166,7 +166,7 @@ func (p *offsetPass) topicOf(id, name string, hasMembers bool) *metadata.Topic {
 }
 
 // localOffset returns the offset to commit here for a group's offset at the source, or a negative number for none.
-func (p *offsetPass) position(t *metadata.Topic, index int32, offset int64, code int16) (int64, error) {
+func (p *offsetPass) localOffset(t *metadata.Topic, index int32, offset int64, code int16) (int64, error) {
 	r, known := p.reports.of(t, index)
 	switch {
 	case code != 0:
@@ -181,7 +181,7 @@ func (p *offsetPass) position(t *metadata.Topic, index int32, offset int64, code
 
 // sendOffsets sends each coordinator a request for the groups that it coordinates, and returns the first error. It adds
 // the groups that keep their own offsets to kept.
-func (d *driver) sendPositions(ctx context.Context, ids []string, kept groupsByTopic, request func(ids []string) Request) error {
+func (d *driver) sendOffsets(ctx context.Context, ids []string, kept groupsByTopic, request func(ids []string) Request) error {
 	ctx, cancel := clock.WithTimeout(ctx, d.Clock, d.Timeout)
 	defer cancel()
 	byNode := map[int32][]string{}
@@ -204,7 +204,7 @@ func (d *driver) sendPositions(ctx context.Context, ids []string, kept groupsByT
 }
 
 // commitOffsets is the coordinator's side of sendOffsets. It returns the groups that keep their own offsets.
-func commitPositions[T any](
+func commitOffsets[T any](
 	ctx context.Context, s *Service, copies map[string]T, commit func(*group.Coordinator, string, T, func([]string, error)),
 ) (groupsByTopic, error) {
 	// commit compares the mirrors' versions with this node's image, which must be up to date.

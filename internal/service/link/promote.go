@@ -108,7 +108,7 @@ func (r *runningLink) finishPromotions(ctx context.Context) {
 				o.note("the promotion waits: %v", err)
 			}
 		}
-		r.findings.set(dutyPromoting, o)
+		r.findings.set(taskPromoting, o)
 	}
 }
 

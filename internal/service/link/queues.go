@@ -100,7 +100,7 @@ func (p *offsetPass) convertStarts(
 		}
 		copied := group.CopiedStarts{Topic: t.Name, TopicID: t.ID, Version: t.Mirror.Version}
 		for _, o := range rt.Partitions {
-			start, missing := p.position(t, o.Partition, o.StartOffset, o.ErrorCode)
+			start, missing := p.localOffset(t, o.Partition, o.StartOffset, o.ErrorCode)
 			switch {
 			case missing != nil:
 				err = missing

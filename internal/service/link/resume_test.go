@@ -6,8 +6,8 @@ import (
 
 func TestASourceWithAnotherLastBatchHasDiverged(t *testing.T) {
 	const diverged = "permanent: its batch at offset 9 is not the mirror's"
-	at := func(base int64, letters string) batch {
-		b, err := firstBatch(batchAt(t, base, 1, letters))
+	at := func(base int64, deadLetterTopic string) batch {
+		b, err := firstBatch(batchAt(t, base, 1, deadLetterTopic))
 		if err != nil {
 			t.Fatal(err)
 		}

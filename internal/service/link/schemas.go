@@ -33,7 +33,7 @@ func (d *driver) copySchemaFloor(ctx context.Context) error {
 		return nil
 	}
 	floor, err := askChronik[int32](ctx, d.source, adminapi.SchemaFloorTag)
-	if err != nil || floor <= d.Image().SchemaFloor || !keepsStandbys(d.Image()) {
+	if err != nil || floor <= d.Image().SchemaFloor || !supportsStandbys(d.Image()) {
 		return err
 	}
 	return controller.ChangeLink(ctx, d.Controller, controller.LinkChange{Name: d.name, SchemaFloor: floor})

@@ -50,13 +50,13 @@ func (d *driver) listGroups(ctx context.Context) error {
 	listed, err := d.source.groups(ctx)
 	maps.Copy(d.groups, listed)
 	selects := metadata.Matcher(pattern)
-	withShares := keepsStandbys(d.Image())
+	withShares := supportsStandbys(d.Image())
 	maps.DeleteFunc(d.groups, func(id string, g sourceGroup) bool { return !selects(id) || g.share && !withShares })
 	return err
 }
 
 // readGroupOffsets adds as many offsets of d.groups to a snapshot as the source returns, and returns the first error.
-func (d *driver) readPositions(ctx context.Context, r *reading, stable bool) error {
+func (d *driver) readGroupOffsets(ctx context.Context, r *offsetSnapshot, stable bool) error {
 	var first error
 	silent := map[string]bool{} // Each broker that does not answer is waited for only once.
 	for ids := range slices.Chunk(slices.Sorted(maps.Keys(d.groups)), groupsAtOnce) {
@@ -82,7 +82,7 @@ func (d *driver) readPositions(ctx context.Context, r *reading, stable bool) err
 }
 
 // readCoordinator adds the offsets of some groups of one broker to a snapshot.
-func (d *driver) readCoordinator(ctx context.Context, r *reading, addr string, ids []string, stable bool) error {
+func (d *driver) readCoordinator(ctx context.Context, r *offsetSnapshot, addr string, ids []string, stable bool) error {
 	var shares, others []string
 	for _, id := range ids {
 		if d.groups[id].share {

@@ -19,7 +19,7 @@ type release struct {
 }
 
 // supportsStandbys reports whether all nodes have transport.StandbyVersion.
-func keepsStandbys(img *metadata.Image) bool {
+func supportsStandbys(img *metadata.Image) bool {
 	for _, n := range img.Nodes {
 		if n.Version < transport.StandbyVersion {
 			return false
@@ -29,7 +29,7 @@ func keepsStandbys(img *metadata.Image) bool {
 }
 
 // releaseStarts sends a snapshot's log start offsets to the leaders, and reports whether any has yet to advance.
-func (d *driver) releaseStarts(ctx context.Context, r *reading, here reports) bool {
+func (d *driver) releaseStarts(ctx context.Context, r *offsetSnapshot, here reports) bool {
 	releases := map[uint64]release{}
 	for _, t := range r.topics {
 		for _, p := range t.Partitions {
@@ -39,7 +39,7 @@ func (d *driver) releaseStarts(ctx context.Context, r *reading, here reports) bo
 			}
 		}
 	}
-	if len(releases) == 0 || !keepsStandbys(d.Image()) {
+	if len(releases) == 0 || !supportsStandbys(d.Image()) {
 		return false
 	}
 	d.collect(ctx, Request{Releases: releases}) // A leader that misses this is told with the next snapshot.
@@ -63,7 +63,7 @@ func (m *mirror) dueStart(at *partition.Position, atSource int64) int64 {
 		return at.Start
 	}
 	img := m.s.Image()
-	if l := img.Links[m.meta.Link]; l == nil || l.Groups == "" || !keepsStandbys(img) {
+	if l := img.Links[m.meta.Link]; l == nil || l.Groups == "" || !supportsStandbys(img) {
 		return start
 	}
 	return min(start, max(m.released.Load(), at.MissedTo))

@@ -51,7 +51,7 @@ func (s *Service) linkStatus(
 		LinkSettings: l.LinkSettings,
 		Paused:       l.Paused,
 		Problems:     found.Problems,
-		Notes:        slices.Concat(found.Notes, failoverNotes(img, name, l, topics), guardNotes(img, name)),
+		Notes:        slices.Concat(found.Notes, failoverNotes(img, name, l, topics), validationNotes(img, name)),
 		Obstacles:    found.Obstacles,
 		Mirrors:      []adminapi.MirrorStatus{},
 	}

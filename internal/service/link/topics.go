@@ -64,11 +64,11 @@ func (c *source) newTopics(
 	if err != nil {
 		return nil, err
 	}
-	withGuards, err := c.copiesGuards(ctx, link, md)
+	withValidation, err := c.copiesValidation(ctx, link, md)
 	if err != nil {
 		return nil, err
 	}
-	configs := firstConfigs(described, c.s.HasBucket, withGuards, o)
+	configs := firstConfigs(described, c.s.HasBucket, withValidation, o)
 	var topics []controller.NewTopic
 	for _, name := range names {
 		if configs[name] == nil {
@@ -145,7 +145,7 @@ func selectTopics(s selection, o *outcome) []string {
 
 // updateTopics copies the configs and the numbers of partitions of some mirrors.
 func (d *driver) updateTopics(ctx context.Context, topics []*metadata.Topic, o *outcome) error {
-	wanted := slices.Concat([]string{timestampDifference}, followedConfigs, guardConfigs)
+	wanted := slices.Concat([]string{timestampDifference}, followedConfigs, validationConfigs)
 	described, err := d.source.topicConfigs(ctx, namesOf(topics), wanted, o)
 	if err != nil {
 		return err
@@ -153,7 +153,7 @@ func (d *driver) updateTopics(ctx context.Context, topics []*metadata.Topic, o *
 	configs := map[string]map[string]string{}
 	for _, r := range described {
 		configs[r.ResourceName] = mirroredConfigs(r, o)
-		maps.Copy(configs[r.ResourceName], guardsOf(r, o))
+		maps.Copy(configs[r.ResourceName], validationConfigsOf(r, o))
 	}
 	// Configs name their topics without ids. So the ids are read afterwards, which shows that the names
 	// still meant the mirrors' sources.
@@ -162,8 +162,8 @@ func (d *driver) updateTopics(ctx context.Context, topics []*metadata.Topic, o *
 		return err
 	}
 	var changes []controller.ConfigChange
-	var unguarded []string
-	for _, before := range d.withoutDoubtful(ctx, topics) {
+	var unvalidated []string
+	for _, before := range d.withoutAmbiguous(ctx, topics) {
 		from, err := md.topic(before.Name, before.Mirror)
 		if err != nil {
 			continue // The mirror's leaders report that.
@@ -178,18 +178,18 @@ func (d *driver) updateTopics(ctx context.Context, topics []*metadata.Topic, o *
 		}
 		atSource, known := configs[t.Name]
 		change := configChange(t, atSource)
-		if known && followsGuards(d.Image(), d.name) {
-			change.Ops = append(change.Ops, guardOps(t.Configs, atSource)...)
-		} else if demandsSchema(atSource) && !demandsSchema(t.Configs) {
-			unguarded = append(unguarded, t.Name)
+		if known && followsValidation(d.Image(), d.name) {
+			change.Ops = append(change.Ops, validationOps(t.Configs, atSource)...)
+		} else if validatesSchema(atSource) && !validatesSchema(t.Configs) {
+			unvalidated = append(unvalidated, t.Name)
 		}
 		if len(change.Ops) > 0 {
 			changes = append(changes, change)
 		}
 	}
-	if unguarded != nil {
+	if unvalidated != nil {
 		o.note("%v have schema validation enabled at the source, but not here: that is copied once the link has a mirror of %s with %s=true, "+
-			"and all nodes are upgraded", shorten(unguarded), metadata.SchemasTopic, config.RegistryMark)
+			"and all nodes are upgraded", shorten(unvalidated), metadata.SchemasTopic, config.RegistryMark)
 	}
 	for chunk := range slices.Chunk(changes, topicsAtOnce) {
 		for _, r := range d.Controller.AlterConfigs(ctx, chunk, false) {
@@ -201,7 +201,7 @@ func (d *driver) updateTopics(ctx context.Context, topics []*metadata.Topic, o *
 
 // withoutAmbiguous filters out the mirrors whose source topic may have been deleted and recreated. For a source without
 // a topic id, that is ruled out only while all its partitions are being copied.
-func (d *driver) withoutDoubtful(ctx context.Context, topics []*metadata.Topic) []*metadata.Topic {
+func (d *driver) withoutAmbiguous(ctx context.Context, topics []*metadata.Topic) []*metadata.Topic {
 	lacksID := func(t *metadata.Topic) bool { return t.Mirror.Topic == uuid.Nil && t.Mirror.Stage == metadata.Copying }
 	if !slices.ContainsFunc(topics, lacksID) {
 		return topics

@@ -172,7 +172,7 @@ func (v *verifier) fetchMirror(ctx context.Context, offset int64) (side, error) 
 			LastFetchedEpoch:   -1,
 			Committed:          true,
 		})
-		if _, coming := errors.AsType[*objformat.Coming](err); coming && v.sleep(ctx, nil, v.Tick/50) {
+		if _, coming := errors.AsType[*objformat.Pending](err); coming && v.sleep(ctx, nil, v.Tick/50) {
 			continue
 		}
 		if err != nil {

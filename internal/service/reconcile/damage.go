@@ -120,7 +120,7 @@ func (r *replacer) step(ctx context.Context) (again bool) {
 	r.mu.Lock()
 	all := slices.Clone(r.damaged)
 	r.mu.Unlock()
-	for some := range slices.Chunk(all, maxQuestions) {
+	for some := range slices.Chunk(all, maxQueries) {
 		errs := make([]error, len(some))
 		tasks := clock.Group{Clock: r.cfg.Clock}
 		for i := range some {

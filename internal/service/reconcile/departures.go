@@ -27,7 +27,7 @@ const (
 	membersTimeout = 2 * time.Second
 	askAgainAfter  = 500 * time.Millisecond
 	// maxQueries is how many Raft groups are asked at a time.
-	maxQuestions = 64
+	maxQueries = 64
 )
 
 var (
@@ -37,7 +37,7 @@ var (
 
 // queryTimeout bounds a membership query. One that names a fenced replica waits for an entry, which may queue behind
 // many records or a slow disk.
-func questionTimeout(fenced uint64) time.Duration {
+func queryTimeout(fenced uint64) time.Duration {
 	if fenced != 0 {
 		return replaceTimeout
 	}
@@ -56,7 +56,7 @@ func (r *Reconciler) HandleMembers(ctx context.Context, body []byte) ([]byte, er
 		return nil, errors.New("malformed Raft membership request")
 	}
 	fenced, _ := binary.Uvarint(body[n:])
-	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, questionTimeout(fenced))
+	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, queryTimeout(fenced))
 	defer cancel()
 	members, err := r.cfg.confirmedMembers(ctx, id, fenced)
 	if errors.Is(err, errLeaderDamaged) {
@@ -114,7 +114,7 @@ func (c *Config) confirmedMembers(ctx context.Context, raftGroup, fenced uint64)
 // askMembers asks the leader of a Raft group for its members. known is false if the leader's release can't tell them. A
 // leader with corrupt records refuses. fenced is 0, or a replica that the leader must do without from now on.
 func (c *Config) askMembers(ctx context.Context, raftGroup, fenced uint64) (members []multiraft.Member, known bool, err error) {
-	ctx, cancel := clock.WithTimeout(ctx, c.Clock, questionTimeout(fenced))
+	ctx, cancel := clock.WithTimeout(ctx, c.Clock, queryTimeout(fenced))
 	defer cancel()
 	leader := c.Leader(raftGroup)
 	switch {
@@ -169,7 +169,7 @@ type departures struct {
 
 // mayDelete reports whether a leftover may be deleted. If this is not known yet, step asks the Raft
 // group in the background. The answer for a log stays until keepLogs forgets it.
-func (d *departures) mayGo(x leftover) bool {
+func (d *departures) mayDelete(x leftover) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	may, asked := d.asked[x]
@@ -220,7 +220,7 @@ func (d *departures) step(ctx context.Context) (again bool) {
 		return slices.Compare([]uint64{a.raftGroup, a.replica, a.log}, []uint64{b.raftGroup, b.replica, b.log})
 	})
 	gone := 0
-	for all := range slices.Chunk(open, maxQuestions) {
+	for all := range slices.Chunk(open, maxQueries) {
 		tasks := clock.Group{Clock: d.cfg.Clock}
 		for _, x := range all {
 			tasks.Go(func() {

@@ -91,13 +91,13 @@ func TestAMemberIsNotDeletedWhateverTheMetadataSay(t *testing.T) {
 			other := New(cfg)
 			cfg.Node, cfg.Dir, cfg.Peers = 1, uuid.UUID{1}, fakePeers{version: c.version, other: other}
 			d := New(cfg).departures
-			if d.mayGo(c.what) {
+			if d.mayDelete(c.what) {
 				t.Fatal("it may be deleted before the Raft group was asked")
 			}
 			if again := d.step(t.Context()); again == c.deleted {
 				t.Errorf("asked again: %v", again)
 			}
-			if may := d.mayGo(c.what); may != c.deleted {
+			if may := d.mayDelete(c.what); may != c.deleted {
 				t.Errorf("may be deleted: %v", may)
 			}
 		})
@@ -136,7 +136,7 @@ func TestAQuestionFromALaterImageIsNotForgotten(t *testing.T) {
 	ask := func() {
 		if !asked && d.mu.TryLock() { // otherwise mayDelete would wait for step
 			d.mu.Unlock()
-			d.mayGo(x)
+			d.mayDelete(x)
 			asked = true
 		}
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // Membership describes a node's membership in the metadata's Raft group.
-type Place struct {
+type Membership struct {
 	Replica uint64
 	Members []multiraft.Member
 	// Campaign is set for the first voter of a new cluster, which stands for election at once.
@@ -31,23 +31,23 @@ type Place struct {
 //   - A node that has joined before finds its membership in its own copy of the metadata, so that it can restart while
 //     other nodes are down.
 //   - Any other node begins without metadata, and joins the cluster by calling register.
-func FindPlace(ctx context.Context, id bootstrap.Identity, log *wal.Log, register func(context.Context) (controller.Registered, error)) (Place, error) {
+func FindMembership(ctx context.Context, id bootstrap.Identity, log *wal.Log, register func(context.Context) (controller.Registered, error)) (Membership, error) {
 	if id.Founding() {
 		g, err := bootstrap.Derive(id.Founders, id.Node)
 		if err != nil {
-			return Place{}, err
+			return Membership{}, err
 		}
 		first := len(g.Members) > 0 && g.Members[0].Replica == g.Self
-		return openMetadataLog(log, Place{Replica: g.Self, Members: g.Members, Campaign: first}, g.Checkpoint)
+		return openMetadataLog(log, Membership{Replica: g.Self, Members: g.Members, Campaign: first}, g.Checkpoint)
 	}
-	if p, ok := placeOnDisk(id, log.Group(metadata.MetadataGroup)); ok {
+	if p, ok := membershipOnDisk(id, log.Group(metadata.MetadataGroup)); ok {
 		return p, nil
 	}
 	r, err := register(ctx)
 	if err != nil {
-		return Place{}, err
+		return Membership{}, err
 	}
-	p := Place{Replica: r.Node.MetadataReplica}
+	p := Membership{Replica: r.Node.MetadataReplica}
 	for _, n := range r.Members {
 		p.Members = append(p.Members, multiraft.Member{Replica: n.MetadataReplica, Node: n.ID})
 	}
@@ -56,35 +56,35 @@ func FindPlace(ctx context.Context, id bootstrap.Identity, log *wal.Log, registe
 
 // openMetadataLog completes p with the checkpoint in the metadata's log. It creates the log with
 // the checkpoint initial if there is none.
-func openMetadataLog(log *wal.Log, p Place, initial wal.Checkpoint) (_ Place, err error) {
+func openMetadataLog(log *wal.Log, p Membership, initial wal.Checkpoint) (_ Membership, err error) {
 	g := log.Group(metadata.MetadataGroup)
 	if g == nil {
 		if g, err = log.Create(metadata.MetadataGroup, initial, nil); err != nil {
-			return Place{}, err
+			return Membership{}, err
 		}
 	}
 	if d := g.Damage(); d != nil {
-		return Place{}, damagedMetadata(d)
+		return Membership{}, damagedMetadata(d)
 	}
 	p.Checkpoint = g.Checkpoint()
 	return p, nil
 }
 
 // membershipOnDisk finds the node's membership in the metadata that is on its own disk.
-func placeOnDisk(id bootstrap.Identity, log *wal.Group) (Place, bool) {
+func membershipOnDisk(id bootstrap.Identity, log *wal.Group) (Membership, bool) {
 	if log == nil || log.Damage() != nil {
-		return Place{}, false
+		return Membership{}, false
 	}
 	cp := log.Checkpoint()
 	img, err := controller.DecodeImage(cp.State)
 	if err != nil {
-		return Place{}, false // there is none yet, or controller.NewStateMachine refuses it with a better error
+		return Membership{}, false // there is none yet, or controller.NewStateMachine refuses it with a better error
 	}
 	self := img.Nodes[id.Node]
 	if self == nil || self.Dir != id.Dir || self.MetadataReplica == 0 {
-		return Place{}, false
+		return Membership{}, false
 	}
-	return Place{Replica: self.MetadataReplica, Members: metadataMembers(img), Checkpoint: cp}, true
+	return Membership{Replica: self.MetadataReplica, Members: metadataMembers(img), Checkpoint: cp}, true
 }
 
 const (

@@ -89,7 +89,7 @@ func (l *leftovers) deleteLogs(ctx context.Context, img *metadata.Image) {
 		}
 		x := leftover{raftGroup: raftGroup, log: log}
 		asked[x] = true
-		if raftGroup == 0 || l.departures.mayGo(x) {
+		if raftGroup == 0 || l.departures.mayDelete(x) {
 			gone = append(gone, log)
 		}
 	}

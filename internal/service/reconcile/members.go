@@ -30,7 +30,7 @@ const (
 	endTimeout = 10 * time.Second
 
 	// idleSlotTimeout is how long a Raft group keeps its slot in the catchUpBudget while none of its new replicas answers.
-	idlePlace = 10 * time.Second
+	idleSlotTimeout = 10 * time.Second
 
 	// MaxCatchUps is how many Raft groups led by this node may catch up new replicas at a time without a throttle.
 	MaxCatchUps = 8
@@ -428,11 +428,11 @@ func (s *memberState) catchingUp(now time.Time) bool {
 			continue
 		}
 		lags = true
-		if p.Active && !p.Unfit && !p.CopyFails && !self.Damaged {
+		if p.Active && !p.Ineligible && !p.CopyFails && !self.Damaged {
 			s.moved = now
 		}
 	}
-	return lags && now.Sub(s.moved) < idlePlace
+	return lags && now.Sub(s.moved) < idleSlotTimeout
 }
 
 // reportEnds tells the controller in the background which changes have ended, one after the other.

@@ -193,7 +193,7 @@ func TestAMoveGoesOnWithoutItsPlace(t *testing.T) {
 	}}
 	begun := time.Now()
 	s := &memberState{conf: conf, commit: 9, moved: begun}
-	if s.catchingUp(begun.Add(idlePlace)) {
+	if s.catchingUp(begun.Add(idleSlotTimeout)) {
 		t.Error("the move keeps its place")
 	}
 	conf.Progress[1].Match = 9

@@ -20,21 +20,21 @@ type opening struct {
 // hasCapacity reports whether the node has memory for another replica. Replicas of internal topics do not count: they open
 // beyond the limit, and would take the slot of one that is closed for a moment, because it is replaced or lacks disk
 // space.
-func (l *localReplicas) hasRoom() bool { return len(l.places) < l.cfg.MostReplicas }
+func (l *localReplicas) hasCapacity() bool { return len(l.slots) < l.cfg.MostReplicas }
 
 // openSoon has a replica opened together with others, at the latest by the next openDue. After a
 // crash each replica that has got records syncs several files while it opens, and file systems make
 // concurrent syncs durable with one write of their journal.
 func (l *localReplicas) openSoon(o opening) {
-	if !o.topic.Internal && !l.places[o.part.Group] {
-		if !l.hasRoom() {
+	if !o.topic.Internal && !l.slots[o.part.Group] {
+		if !l.hasCapacity() {
 			l.recordOpen(o.replica.ID, errMemory)
 			return
 		}
-		l.places[o.part.Group] = true
+		l.slots[o.part.Group] = true
 	}
 	l.due = append(l.due, o)
-	if len(l.due) >= l.cfg.OpenAtOnce || !l.hasRoom() {
+	if len(l.due) >= l.cfg.OpenAtOnce || !l.hasCapacity() {
 		l.openDue()
 	}
 }
@@ -78,7 +78,7 @@ func (l *localReplicas) openDue() {
 // partition may have no leader without it.
 func (l *localReplicas) opened(o opening) {
 	if o.err != nil && !o.hasRun {
-		delete(l.places, o.part.Group)
+		delete(l.slots, o.part.Group)
 	}
 	logger := l.cfg.Logger.With("topic", o.topic.Name, "partition", o.part.Index, "group", o.part.Group)
 	before := l.recordOpen(o.replica.ID, o.err)

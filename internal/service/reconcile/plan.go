@@ -19,10 +19,10 @@ type changeState uint8
 
 const (
 	// stateRequested means that the voters differ from the goal, and that none of the new ones is a member yet.
-	stateAsked changeState = iota
+	stateRequested changeState = iota
 	// stateCatchingUp means that some of the new replicas are learners. They cost the Raft group nothing while they
 	// catch up, and no replica has been removed: if one never catches up, the old replicas stay as they were.
-	stateFilling
+	stateCatchingUp
 	// stateJoint is joint consensus: a decision needs a majority of the old voters and one of the new (Raft, section
 	// 6).
 	stateJoint
@@ -41,9 +41,9 @@ func stateOf(c multiraft.Configuration, goal memberGoal) changeState {
 	case len(c.Outgoing) > 0:
 		return stateJoint
 	case !sameIDs(c.Voters, goal.Voters) && slices.ContainsFunc(goal.Voters, isLearner):
-		return stateFilling
+		return stateCatchingUp
 	case !sameIDs(c.Voters, goal.Voters):
-		return stateAsked
+		return stateRequested
 	case !sameIDs(c.Learners, goal.Learners):
 		return stateSettling
 	}
@@ -131,11 +131,11 @@ func leaveJoint(c multiraft.Configuration, goal memberGoal, caughtUp uint64) mem
 	present := func(p multiraft.Progress) bool {
 		return p.Active || p.Match >= caughtUp && !slices.Contains(c.Voters, p.Replica)
 	}
-	if dropsLastSound(c, c.Voters, present) {
+	if dropsLastIntact(c, c.Voters, present) {
 		return awaitRepair
 	}
 	// An ineligible replica takes the leadership only from a leader that Raft is about to remove.
-	willing := found && !to.Unfit && goal.Offers[to.Replica] == 0
+	willing := found && !to.Ineligible && goal.Offers[to.Replica] == 0
 	if !stays || willing && slices.Contains(goal.Voters, to.Replica) && !slices.Contains(goal.Voters, c.Self) {
 		return memberStep{Kind: stepTransfer, Replica: to.Replica, Why: "this leader is to go"}
 	}
@@ -156,8 +156,8 @@ func successor(c multiraft.Configuration, goal memberGoal) (best multiraft.Progr
 			better = !p.Damaged
 		case goal.Offers[p.Replica] != goal.Offers[best.Replica]:
 			better = goal.Offers[p.Replica] < goal.Offers[best.Replica]
-		case p.Unfit != best.Unfit:
-			better = !p.Unfit
+		case p.Ineligible != best.Ineligible:
+			better = !p.Ineligible
 		case wanted != slices.Contains(goal.Voters, best.Replica):
 			better = wanted
 		}
@@ -228,7 +228,7 @@ func enterJoint(c multiraft.Configuration, goal memberGoal, voters []uint64, cau
 	if keepUp < majority {
 		return memberStep{Kind: stepWait, Why: "waiting until a majority of the future replicas can be reached and has caught up"}
 	}
-	if dropsLastSound(c, voters, func(p multiraft.Progress) bool { return p.Active }) {
+	if dropsLastIntact(c, voters, func(p multiraft.Progress) bool { return p.Active }) {
 		return awaitRepair
 	}
 	for _, id := range c.Voters {
@@ -247,10 +247,10 @@ var (
 
 // dropsLastIntact says whether a present voter without corruption would leave, while the future voters have no such
 // replica that keeps up. A repair fetches records from members only.
-func dropsLastSound(c multiraft.Configuration, voters []uint64, present func(multiraft.Progress) bool) bool {
-	sound := func(p multiraft.Progress) bool { return present(p) && !p.Damaged }
-	leaves := func(p multiraft.Progress) bool { return sound(p) && !p.Learner && !slices.Contains(voters, p.Replica) }
-	stays := func(p multiraft.Progress) bool { return sound(p) && !p.Lags && slices.Contains(voters, p.Replica) }
+func dropsLastIntact(c multiraft.Configuration, voters []uint64, present func(multiraft.Progress) bool) bool {
+	intact := func(p multiraft.Progress) bool { return present(p) && !p.Damaged }
+	leaves := func(p multiraft.Progress) bool { return intact(p) && !p.Learner && !slices.Contains(voters, p.Replica) }
+	stays := func(p multiraft.Progress) bool { return intact(p) && !p.Lags && slices.Contains(voters, p.Replica) }
 	return slices.ContainsFunc(c.Progress, leaves) && !slices.ContainsFunc(c.Progress, stays)
 }
 

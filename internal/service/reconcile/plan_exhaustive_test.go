@@ -14,11 +14,11 @@ import (
 // is in one of the first three itself.
 var replicaStates = []multiraft.Progress{
 	{Match: 100, Active: true},
-	{Match: 100, Active: true, Unfit: true},
-	{Match: 100, Active: true, Unfit: true, Damaged: true},
+	{Match: 100, Active: true, Ineligible: true},
+	{Match: 100, Active: true, Ineligible: true, Damaged: true},
 	{Match: 10, Lags: true, Active: true},
-	{Match: 10, Lags: true, Active: true, Unfit: true},
-	{Match: 10, Lags: true, Active: true, Unfit: true, Damaged: true},
+	{Match: 10, Lags: true, Active: true, Ineligible: true},
+	{Match: 10, Lags: true, Active: true, Ineligible: true, Damaged: true},
 	{Match: 100}, // dead or fenced, in an idle Raft group
 	{Match: 10, Lags: true},
 }
@@ -78,7 +78,7 @@ func eachState(members []uint64, f func([]multiraft.Progress)) {
 
 func keepsUp(p multiraft.Progress) bool        { return p.Active && !p.Lags }
 func canRepair(p multiraft.Progress) bool      { return keepsUp(p) && !p.Damaged }
-func canLead(p multiraft.Progress) bool        { return keepsUp(p) && !p.Unfit }
+func canLead(p multiraft.Progress) bool        { return keepsUp(p) && !p.Ineligible }
 func soundAndActive(p multiraft.Progress) bool { return p.Active && !p.Damaged }
 
 // count returns for how many of these replicas is returns true.
@@ -122,9 +122,9 @@ func checkLeaving(c multiraft.Configuration, goal []uint64, step memberStep) (fa
 		}
 	case to.Replica == c.Self || !slices.Contains(c.Voters, to.Replica) || !keepsUp(to):
 		fault = "the successor can't take the lead"
-	case stays && (to.Unfit || slices.Contains(goal, c.Self) || !slices.Contains(goal, to.Replica)):
+	case stays && (to.Ineligible || slices.Contains(goal, c.Self) || !slices.Contains(goal, to.Replica)):
 		fault = "the successor would refuse the lead, or pass it on"
-	case to.Unfit && count(c, c.Voters, canLead) > 0:
+	case to.Ineligible && count(c, c.Voters, canLead) > 0:
 		fault = "an unfit successor is preferred to a fit one"
 	case to.Damaged && repairable:
 		fault = "a damaged successor is preferred to a sound one"

@@ -45,7 +45,7 @@ func (g *raftGroup) configuration() multiraft.Configuration {
 	cs := (&tracker.ProgressTracker{Config: g.cfg, Progress: g.prs}).ConfState()
 	c.Voters, c.Outgoing, c.Learners = cs.Voters, cs.VotersOutgoing, cs.Learners
 	for id := range g.prs {
-		c.Progress = append(c.Progress, multiraft.Progress{Member: multiraft.Member{Replica: id}, Match: g.match[id], Active: !g.dead[id], Unfit: g.unfit[id]})
+		c.Progress = append(c.Progress, multiraft.Progress{Member: multiraft.Member{Replica: id}, Match: g.match[id], Active: !g.dead[id], Ineligible: g.unfit[id]})
 	}
 	slices.SortFunc(c.Progress, func(a, b multiraft.Progress) int { return int(a.Replica) - int(b.Replica) })
 	return c
@@ -254,7 +254,7 @@ func TestAJointConfigurationDoesNotCountOnAReplicaThatLags(t *testing.T) {
 		c := multiraft.Configuration{Self: self, Commit: 100, Voters: []uint64{1, 2, 3}, Outgoing: []uint64{1, 2, 3, 4, 5}}
 		for _, id := range c.Outgoing {
 			bad := slices.Contains(damaged, id)
-			c.Progress = append(c.Progress, multiraft.Progress{Member: multiraft.Member{Replica: id}, Match: 100, Active: true, Unfit: bad, Damaged: bad})
+			c.Progress = append(c.Progress, multiraft.Progress{Member: multiraft.Member{Replica: id}, Match: 100, Active: true, Ineligible: bad, Damaged: bad})
 		}
 		c.Progress[2].Match, c.Progress[2].Lags = 10, true
 		return c

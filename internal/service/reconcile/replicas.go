@@ -30,7 +30,7 @@ type localReplicas struct {
 	// Only the goroutine of run uses these.
 	applied       cow.Map[string, *metadata.Topic] // topics as they were last reconciled, by name
 	brokerConfigs brokerConfigs                    // as they were then
-	places        map[uint64]bool                  // Raft groups whose replica counts towards MostReplicas
+	slots         map[uint64]bool                  // Raft groups whose replica counts towards MostReplicas
 	due           []opening                        // replicas that openDue opens next
 	rest          []opening                        // replicas that openRest opens
 	closed        int                              // replicas closed for lack of memory, as last logged
@@ -89,7 +89,7 @@ type openFailure struct {
 func newLocalReplicas(cfg *Config, replace func(raftGroup, replica uint64)) *localReplicas {
 	l := &localReplicas{
 		cfg: cfg, replace: replace, wake: make(chan struct{}, 1),
-		failed: map[uint64]*openFailure{}, departing: map[uint64]bool{}, places: map[uint64]bool{},
+		failed: map[uint64]*openFailure{}, departing: map[uint64]bool{}, slots: map[uint64]bool{},
 	}
 	l.departures = &departures{cfg: cfg, wake: make(chan struct{}, 1), asked: map[leftover]bool{}, answers: func() { wake(l.wake) }}
 	l.leftovers = leftovers{cfg: cfg, departures: l.departures, logs: true, logless: map[uint64]bool{}}
@@ -237,7 +237,7 @@ func (l *localReplicas) deleteTopics(ctx context.Context, img *metadata.Image) {
 // failed replica is to be opened again. It returns false if the node is stopping, and leaves out
 // the other topics then: there may be many thousands.
 func (l *localReplicas) openTopics(ctx context.Context, img *metadata.Image) bool {
-	if l.hasRoom() {
+	if l.hasCapacity() {
 		l.retryAfter(errMemory)
 	}
 	retries := l.retries()
@@ -272,7 +272,7 @@ func (l *localReplicas) openTopics(ctx context.Context, img *metadata.Image) boo
 	}
 	l.applied = img.Topics
 	l.forgetUntried(retries)
-	l.tellClosed()
+	l.logClosed()
 	return true
 }
 
@@ -282,7 +282,7 @@ func isSame(old, now *metadata.Topic) bool { return old != nil && now != nil && 
 
 // logClosed logs how many replicas are closed for lack of memory, when that has changed. There may
 // be thousands.
-func (l *localReplicas) tellClosed() {
+func (l *localReplicas) logClosed() {
 	l.mu.Lock()
 	closed := 0
 	for _, f := range l.failed {
@@ -296,9 +296,9 @@ func (l *localReplicas) tellClosed() {
 		return
 	case closed > 0:
 		l.cfg.Logger.Error("this node has no memory for all partitions that it holds, and leaves some closed: give it more (--memory-limit), delete topics, "+
-			"or move partitions to other nodes", "open", len(l.places), "closed", closed)
+			"or move partitions to other nodes", "open", len(l.slots), "closed", closed)
 	default:
-		l.cfg.Logger.Info("all partitions of this node are open again: there is memory for them", "open", len(l.places))
+		l.cfg.Logger.Info("all partitions of this node are open again: there is memory for them", "open", len(l.slots))
 	}
 	l.closed = closed
 }
@@ -313,7 +313,7 @@ func (l *localReplicas) deleteDeparted(ctx context.Context, img *metadata.Image)
 		}
 	}
 	l.openRest(ctx)
-	if l.closed > 0 && l.hasRoom() {
+	if l.closed > 0 && l.hasCapacity() {
 		wake(l.wake)
 	}
 }
@@ -345,14 +345,14 @@ func (l *localReplicas) reconcilePartition(
 		}
 		l.leftovers.logs, open = true, false
 		if !wanted {
-			delete(l.places, p.Group)
+			delete(l.slots, p.Group)
 		}
 	}
 	if open && (!wanted || have != want.ID) {
 		if r, ok := cfg.RaftGroup(p.Group); ok && p.Lost(have) {
 			r.Fence(errReplaced) // it may lack the mark of replacer.keepFenced
 		}
-		if !l.departures.mayGo(leftover{raftGroup: p.Group, replica: have, damaged: p.Lost(have)}) {
+		if !l.departures.mayDelete(leftover{raftGroup: p.Group, replica: have, damaged: p.Lost(have)}) {
 			l.departing[p.Group] = true
 			return
 		}
@@ -399,7 +399,7 @@ func (l *localReplicas) delete(ctx context.Context, img *metadata.Image, raftGro
 	}
 	err := l.cfg.Partitions.Delete(raftGroup)
 	if err == nil {
-		delete(l.places, raftGroup)
+		delete(l.slots, raftGroup)
 	}
 	return err
 }
@@ -469,7 +469,7 @@ func (l *localReplicas) forgetFailure(old, now *metadata.Partition) {
 	if is, held := now.Held(l.cfg.Node, l.cfg.Dir); !held || is.ID != was.ID {
 		l.mu.Lock()
 		if l.failed[was.ID] != nil {
-			delete(l.places, old.Group)
+			delete(l.slots, old.Group)
 		}
 		delete(l.failed, was.ID)
 		l.mu.Unlock()

@@ -306,8 +306,8 @@ func TestReplicasAreOpenedTogether(t *testing.T) {
 	c.add("bad", 1) // 4
 	c.add("c", 6)   // 5 to 10
 	c.l.openTopics(t.Context(), c.img)
-	if got := slices.Sorted(maps.Keys(m.open)); !slices.Equal(got, []uint64{2, 3, 5, 6, 7}) || len(c.l.places) != 5 {
-		t.Errorf("open are %v, counted as %d; logged: %s", got, len(c.l.places), c.log.String())
+	if got := slices.Sorted(maps.Keys(m.open)); !slices.Equal(got, []uint64{2, 3, 5, 6, 7}) || len(c.l.slots) != 5 {
+		t.Errorf("open are %v, counted as %d; logged: %s", got, len(c.l.slots), c.log.String())
 	}
 	if closed := (&Reconciler{replicas: c.l}).Unopened(); len(closed) != 4 {
 		t.Errorf("the replicas %v are reported as not opened", closed)

@@ -7,7 +7,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-var stateNames = map[changeState]string{stateAsked: "asked", stateFilling: "filling", stateJoint: "joint", stateSettling: "settling", stateAgreed: "agreed"}
+var stateNames = map[changeState]string{stateRequested: "asked", stateCatchingUp: "filling", stateJoint: "joint", stateSettling: "settling", stateAgreed: "agreed"}
 
 // inState returns a Raft group whose voters change from 1, 2, 3 to 1, 4, 5, at a state of that
 // change.
@@ -29,7 +29,7 @@ func inState(t *testing.T, state changeState) (*raftGroup, memberGoal) {
 // Each event in each state leads to the state that docs/internals/raft.md names, and from there to
 // the end.
 func TestStatesOfAChangeOfMembers(t *testing.T) {
-	const asked, filling, joint, settling, agreed = stateAsked, stateFilling, stateJoint, stateSettling, stateAgreed
+	const asked, filling, joint, settling, agreed = stateRequested, stateCatchingUp, stateJoint, stateSettling, stateAgreed
 	states := []changeState{asked, filling, joint, settling, agreed}
 	for _, e := range []struct {
 		event string

@@ -22,7 +22,7 @@ import (
 // must end within an attempt of the request to the controller.
 const withoutTimeout = 3 * time.Second
 
-type withoutQuestion struct {
+type quorumQuery struct {
 	Node     int32             `json:"node"`
 	Replicas map[uint64]uint64 `json:"replicas"` // of that node, by Raft group
 }
@@ -42,7 +42,7 @@ func (r *Reconciler) ConfirmWithout(ctx context.Context, n *metadata.Node, repli
 	ctx, cancel := clock.WithTimeout(ctx, cfg.Clock, withoutTimeout+time.Second)
 	defer cancel()
 	if cfg.reaches(n.ID) {
-		if cfg.askWithout(ctx, n.ID, withoutQuestion{Node: n.ID}).Dir == n.Dir {
+		if cfg.askWithout(ctx, n.ID, quorumQuery{Node: n.ID}).Dir == n.Dir {
 			return nil, controller.ErrNodeIdentity
 		}
 		return nil, errConnected // the connection to a dead machine takes a while to end
@@ -64,7 +64,7 @@ func (r *Reconciler) ConfirmWithout(ctx context.Context, n *metadata.Node, repli
 	answers := make([]withoutAnswer, len(led))
 	tasks := clock.Group{Clock: cfg.Clock}
 	for i, leader := range slices.Sorted(maps.Keys(led)) {
-		tasks.Go(func() { answers[i] = cfg.askWithout(ctx, leader, withoutQuestion{n.ID, led[leader]}) })
+		tasks.Go(func() { answers[i] = cfg.askWithout(ctx, leader, quorumQuery{n.ID, led[leader]}) })
 	}
 	tasks.Wait()
 	open := maps.Clone(replicas)
@@ -82,7 +82,7 @@ func (r *Reconciler) ConfirmWithout(ctx context.Context, n *metadata.Node, repli
 func (c *Config) reaches(node int32) bool { return node == c.Node || c.Peers.PeerVersion(node) != 0 }
 
 // askWithout asks a node. One that does not answer confirms nothing.
-func (c *Config) askWithout(ctx context.Context, node int32, q withoutQuestion) (a withoutAnswer) {
+func (c *Config) askWithout(ctx context.Context, node int32, q quorumQuery) (a withoutAnswer) {
 	if node == c.Node {
 		return c.answerWithout(ctx, q)
 	}
@@ -97,7 +97,7 @@ func (c *Config) askWithout(ctx context.Context, node int32, q withoutQuestion) 
 // HandleWithout answers a call of rpc.MethodWithout. It takes a quorumQuery, and returns a
 // withoutAnswer.
 func (r *Reconciler) HandleWithout(ctx context.Context, body []byte) ([]byte, error) {
-	var q withoutQuestion
+	var q quorumQuery
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, fmt.Errorf("malformed quorum query: %w", err)
 	}
@@ -105,7 +105,7 @@ func (r *Reconciler) HandleWithout(ctx context.Context, body []byte) ([]byte, er
 }
 
 // answerWithout has all Raft groups of a query commit an entry at the same time.
-func (c *Config) answerWithout(ctx context.Context, q withoutQuestion) withoutAnswer {
+func (c *Config) answerWithout(ctx context.Context, q quorumQuery) withoutAnswer {
 	a := withoutAnswer{Dir: c.Dir, Connected: c.reaches(q.Node)}
 	if a.Connected {
 		return a
@@ -142,7 +142,7 @@ func (c *Config) commitWithout(raftGroup, replica uint64, result chan<- uint64) 
 			return
 		}
 		r.Configuration(func(conf multiraft.Configuration, err error) {
-			if err != nil || !doesWithout(conf, replica) {
+			if err != nil || !hasQuorumWithout(conf, replica) {
 				result <- 0
 				return
 			}
@@ -154,7 +154,7 @@ func (c *Config) commitWithout(raftGroup, replica uint64, result chan<- uint64) 
 // hasQuorumWithout reports whether a majority of the voters has all committed entries without counting the given replica, in
 // both halves of a joint configuration. The leader must be free of corruption, or that replica may have the only intact
 // copy of some records.
-func doesWithout(c multiraft.Configuration, replica uint64) bool {
+func hasQuorumWithout(c multiraft.Configuration, replica uint64) bool {
 	majority := func(voters []uint64) bool {
 		have := 0
 		for _, id := range voters {

@@ -22,7 +22,7 @@ type task string
 const (
 	taskSurvey  task = "survey"  // report the position of the replica's log
 	taskLead    task = "lead"    // take over if chosen; as the leader, report the end and open transactions
-	taskJudge   task = "judge"   // decide about open transactions (txn.Coordinator.Settle)
+	taskDecide  task = "judge"   // decide about open transactions (txn.Coordinator.Settle)
 	taskEnd     task = "end"     // end open transactions
 	taskLower   task = "lower"   // lower the groups' offsets (group.Lower)
 	taskHighest task = "highest" // report the highest id of a schema (registry.Registry.Highest)
@@ -43,40 +43,40 @@ type request struct {
 
 // reply is the outcome of a task for one Raft group on one node.
 type reply struct {
-	Error    string             `json:",omitempty"`
-	Closed   bool               `json:",omitempty"` // the replica is not open, but may be intact
-	Replica  uint64             `json:",omitempty"`
-	Position multiraft.Position `json:",omitzero"`
-	Reach    partition.Reach    `json:",omitzero"`
-	Tail     partition.Tail     `json:",omitzero"`
-	Imports  bool               `json:",omitempty"` // the replica lacks records of its metadata.Import
-	Leads    bool               `json:",omitempty"`
-	End      int64              `json:",omitempty"`
-	Open     []txn.Open         `json:",omitempty"`
-	Verdicts []txn.Verdict      `json:",omitempty"`
-	Live     []int32            `json:",omitempty"`
-	Highest  int32              `json:",omitempty"`
+	Error    string               `json:",omitempty"`
+	Closed   bool                 `json:",omitempty"` // the replica is not open, but may be intact
+	Replica  uint64               `json:",omitempty"`
+	Position multiraft.Position   `json:",omitzero"`
+	Reach    partition.Reach      `json:",omitzero"`
+	Tail     partition.Tail       `json:",omitzero"`
+	Imports  bool                 `json:",omitempty"` // the replica lacks records of its metadata.Import
+	Leads    bool                 `json:",omitempty"`
+	End      int64                `json:",omitempty"`
+	Open     []txn.Open           `json:",omitempty"`
+	Actions  []txn.RecoveryAction `json:"Verdicts,omitempty"`
+	Live     []int32              `json:",omitempty"`
+	Highest  int32                `json:",omitempty"`
 
 	unanswered bool // the call has failed, and Error says why
 }
 
 // replicaLocation identifies a Raft group on a node.
-type place struct {
+type replicaLocation struct {
 	raftGroup uint64
 	node      int32
 }
 
 // callAll sends a request to the nodes of some locations, to all at once. The result has a reply for each location,
 // even if its call has failed.
-func (s *Service) callAll(ctx context.Context, req request, places []place) map[place]reply {
+func (s *Service) callAll(ctx context.Context, req request, locations []replicaLocation) map[replicaLocation]reply {
 	ctx, cancel := clock.WithTimeout(ctx, s.cfg.Clock, callTimeout)
 	defer cancel()
 	byNode := map[int32][]uint64{}
-	for _, at := range places {
+	for _, at := range locations {
 		byNode[at.node] = append(byNode[at.node], at.raftGroup)
 	}
 	var mu sync.Mutex
-	out := make(map[place]reply, len(places))
+	out := make(map[replicaLocation]reply, len(locations))
 	calls := clock.Group{Clock: s.cfg.Clock}
 	for _, node := range slices.Sorted(maps.Keys(byNode)) {
 		req := req
@@ -89,7 +89,7 @@ func (s *Service) callAll(ctx context.Context, req request, places []place) map[
 			mu.Lock()
 			defer mu.Unlock()
 			for i, id := range req.Groups {
-				out[place{id, node}] = replies[i]
+				out[replicaLocation{id, node}] = replies[i]
 			}
 		})
 	}

@@ -130,13 +130,13 @@ func (r *round) witnesses(ctx context.Context, surveys []survey) map[int32]int32
 	if !slices.ContainsFunc(surveys, func(s survey) bool { return len(s.unreached) > 0 }) {
 		return nil
 	}
-	var places []place
+	var locations []replicaLocation
 	for _, node := range r.cfg.View.LiveNodes() {
-		places = append(places, place{metadata.MetadataGroup, node})
+		locations = append(locations, replicaLocation{metadata.MetadataGroup, node})
 	}
-	replies := r.callAll(ctx, request{Task: taskLive}, places)
+	replies := r.callAll(ctx, request{Task: taskLive}, locations)
 	witnesses := map[int32]int32{}
-	for _, at := range places {
+	for _, at := range locations {
 		for _, node := range replies[at].Live {
 			witnesses[node] = at.node
 		}
@@ -239,8 +239,8 @@ func (s *Service) awaitEnds(ctx context.Context, elections []*election) error {
 		if !pending {
 			return nil
 		}
-		leader := place{metadata.MetadataGroup, s.leader(metadata.MetadataGroup)}
-		got := s.callAll(ctx, request{Task: taskWaits}, []place{leader})[leader]
+		leader := replicaLocation{metadata.MetadataGroup, s.leader(metadata.MetadataGroup)}
+		got := s.callAll(ctx, request{Task: taskWaits}, []replicaLocation{leader})[leader]
 		if !got.unanswered {
 			waits = cmp.Or(got.Error, waits)
 		}

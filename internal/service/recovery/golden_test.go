@@ -31,7 +31,7 @@ func TestMessagesKeepTheirReleasedJSON(t *testing.T) {
 		"requests": []request{
 			{Task: taskSurvey, Index: 1, Groups: []uint64{2, 3}},
 			{Task: taskLead},
-			{Task: taskJudge, Open: open},
+			{Task: taskDecide, Open: open},
 			{Task: taskEnd, Endings: map[uint64][]partition.Ending{7: {ending}}},
 			{Task: taskLower, Ends: []group.End{{Topic: "t", Partition: 1, Offset: 2}}},
 			{Task: taskHighest},
@@ -42,7 +42,7 @@ func TestMessagesKeepTheirReleasedJSON(t *testing.T) {
 			Error: "e", Closed: true, Replica: 1, Leads: true, End: 2, Open: open, Live: []int32{3}, Highest: 4,
 			Position: multiraft.Position{Term: 5, LastTerm: 6, LastIndex: 7, Copying: true},
 			Reach:    partition.Reach{Term: 8, End: 9},
-			Verdicts: []txn.Verdict{txn.Torn, txn.Abort, txn.Commit, txn.Leave},
+			Actions:  []txn.RecoveryAction{txn.Torn, txn.Abort, txn.Commit, txn.Leave},
 		}},
 		"identity": bootstrap.Recovery{From: 1, Keep: []bootstrap.Founder{{Node: 2, Dir: id}}},
 		"election": adminapi.UncleanAnswer{Error: "e", Partitions: []adminapi.UncleanElection{{

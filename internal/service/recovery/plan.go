@@ -126,7 +126,7 @@ func (p *Plan) divide(img *metadata.Image, keep []int32) error {
 
 // holdings says what the survivors have of each partition. logs are those of the directory, by id.
 func (p *Plan) holdings(img *metadata.Image, logs map[uint64]Holding) []Holding {
-	recovered := controller.Refound(img, 0, img.Index, append([]int32{p.Node}, p.Keep...))
+	recovered := controller.Rebootstrap(img, 0, img.Index, append([]int32{p.Node}, p.Keep...))
 	var all []Holding
 	for _, ref := range partitionsOf(img) {
 		var h Holding

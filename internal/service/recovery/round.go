@@ -58,16 +58,16 @@ func stepOf(p *metadata.Partition) controller.RecoveryStep {
 // callLeaders sends a request to the leaders of some partitions. It returns a reply for each
 // partition, and the first error among them.
 func (r *round) callLeaders(ctx context.Context, req request, refs []metadata.PartitionRef) ([]reply, error) {
-	places := make([]place, len(refs))
+	locations := make([]replicaLocation, len(refs))
 	for i, ref := range refs {
-		places[i] = place{ref.Partition.Group, r.leaderOf(ref.Partition)}
+		locations[i] = replicaLocation{ref.Partition.Group, r.leaderOf(ref.Partition)}
 	}
 	req.Index = r.img.Index
-	byPlace := r.callAll(ctx, req, places)
+	byLocation := r.callAll(ctx, req, locations)
 	replies := make([]reply, len(refs))
 	var first error
-	for i, at := range places {
-		replies[i] = byPlace[at]
+	for i, at := range locations {
+		replies[i] = byLocation[at]
 		if first == nil && replies[i].Error != "" {
 			first = r.leaderError(refs[i], at.node, replies[i].Error)
 		}

@@ -22,7 +22,7 @@ type savedMetadata struct {
 // new topic would be lost, and an outdated retention would delete the recovered records.
 //
 // It does not wait for a bucket that fails, because only a running cluster can be told to give that up.
-func (f *Founding) withBucket(ctx context.Context, img *metadata.Image) *metadata.Image {
+func (f *BootstrapConfig) withBucket(ctx context.Context, img *metadata.Image) *metadata.Image {
 	if f.Store == nil {
 		return img
 	}
@@ -53,7 +53,7 @@ func (f *Founding) withBucket(ctx context.Context, img *metadata.Image) *metadat
 	return img
 }
 
-func (f *Founding) readSaved(ctx context.Context, name string) (savedMetadata, error) {
+func (f *BootstrapConfig) readSaved(ctx context.Context, name string) (savedMetadata, error) {
 	m, err := objformat.ManifestOf(ctx, f.Store, name)
 	if err != nil {
 		return savedMetadata{}, err

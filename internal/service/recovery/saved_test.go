@@ -72,7 +72,7 @@ func TestOnlyABackupOfOneMomentReplacesTheSurvivorsTopics(t *testing.T) {
 	encoded, err := controller.EncodeImage(&later)
 	m := objformat.Manifest{Image: encoded, Topics: []objformat.Topic{{Name: "t", ID: uuid.UUID{9}, Partitions: make([]objformat.Pin, 1)}}}
 	backup := objformat.Backup{Name: "b", Began: time.Now()}
-	f := Founding{Store: store, Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler), Stage: func(string) {}}
+	f := BootstrapConfig{Store: store, Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler), Stage: func(string) {}}
 	for _, state := range []objformat.State{objformat.Begun, objformat.Done, objformat.Moment} {
 		if err := cmp.Or(err, objformat.Put(t.Context(), store, backup.Key(state), m)); err != nil {
 			t.Fatal(err)

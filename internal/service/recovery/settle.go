@@ -77,11 +77,11 @@ func lastSteps(refs []metadata.PartitionRef, replies []reply) (steps []controlle
 // endTransactions has all transaction coordinators decide the outcomes of the open transactions, and writes the
 // markers.
 func (r *round) endTransactions(ctx context.Context, open []txn.Open) error {
-	judged, err := r.callLeaders(ctx, request{Task: taskJudge, Open: open}, r.where(ofTopic(txn.Topic)))
+	decisions, err := r.callLeaders(ctx, request{Task: taskDecide, Open: open}, r.where(ofTopic(txn.Topic)))
 	if err != nil {
 		return err
 	}
-	endings, torn := decideEndings(r.img, open, judged)
+	endings, torn := decideEndings(r.img, open, decisions)
 	for _, o := range torn {
 		r.cfg.Logger.Warn("aborting an open transaction: no coordinator knows its outcome, so it is possibly torn",
 			"topic", o.Partition.Topic, "partition", o.Partition.Index, "producer", o.Producer, "start", o.First)
@@ -98,25 +98,25 @@ func (r *round) endTransactions(ctx context.Context, open []txn.Open) error {
 // decideEndings turns the coordinators' decisions on open transactions into markers, by Raft group. If they differ, the
 // one with the highest value wins. torn are the transactions that are aborted because no coordinator knows them.
 func decideEndings(
-	img *metadata.Image, open []txn.Open, judged []reply,
+	img *metadata.Image, open []txn.Open, decisions []reply,
 ) (endings map[uint64][]partition.Ending, torn []txn.Open) {
 	endings = map[uint64][]partition.Ending{}
 	for i, o := range open {
-		verdict := txn.Torn
-		for _, got := range judged {
-			verdict = max(verdict, got.Verdicts[i])
+		decision := txn.Torn
+		for _, got := range decisions {
+			decision = max(decision, got.Actions[i])
 		}
-		if verdict == txn.Leave {
+		if decision == txn.Leave {
 			continue
 		}
-		if verdict == txn.Torn {
+		if decision == txn.Torn {
 			torn = append(torn, o)
 		}
 		id := img.Topics.At(o.Partition.Topic).Partitions[o.Partition.Index].Group
 		endings[id] = append(endings[id], partition.Ending{
 			ProducerID: o.Producer,
 			Epoch:      o.Epoch,
-			Commit:     verdict == txn.Commit,
+			Commit:     decision == txn.Commit,
 			Before:     o.First + 1,
 		})
 	}

@@ -58,21 +58,21 @@ func TestTheStrongestVerdictEndsATransaction(t *testing.T) {
 	commit := []partition.Ending{{ProducerID: 3, Epoch: 4, Before: 51, Commit: true}}
 	for _, c := range []struct {
 		name     string
-		verdicts []txn.Verdict
+		verdicts []txn.RecoveryAction
 		want     []partition.Ending
 		torn     int
 	}{
 		{"there is no coordinator", nil, abort, 1},
-		{"no coordinator knows it", []txn.Verdict{txn.Torn, txn.Torn}, abort, 1},
-		{"one has aborted it", []txn.Verdict{txn.Abort, txn.Torn}, abort, 0},
-		{"one has committed it", []txn.Verdict{txn.Torn, txn.Commit, txn.Abort}, commit, 0},
-		{"one still runs it", []txn.Verdict{txn.Leave, txn.Commit}, nil, 0},
+		{"no coordinator knows it", []txn.RecoveryAction{txn.Torn, txn.Torn}, abort, 1},
+		{"one has aborted it", []txn.RecoveryAction{txn.Abort, txn.Torn}, abort, 0},
+		{"one has committed it", []txn.RecoveryAction{txn.Torn, txn.Commit, txn.Abort}, commit, 0},
+		{"one still runs it", []txn.RecoveryAction{txn.Leave, txn.Commit}, nil, 0},
 	} {
-		var judged []reply
+		var decisions []reply
 		for _, v := range c.verdicts {
-			judged = append(judged, reply{Verdicts: []txn.Verdict{v}})
+			decisions = append(decisions, reply{Actions: []txn.RecoveryAction{v}})
 		}
-		endings, torn := decideEndings(img, open, judged)
+		endings, torn := decideEndings(img, open, decisions)
 		if !slices.Equal(endings[testGroup], c.want) || len(torn) != c.torn {
 			t.Errorf("%s: %+v with %d torn, want %+v with %d", c.name, endings, len(torn), c.want, c.torn)
 		}

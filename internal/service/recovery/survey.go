@@ -49,19 +49,19 @@ type survivor struct {
 type observation struct {
 	self    int32
 	epoch   int32 // the last leader epoch that this node has heard of, or -1
-	replies map[place]reply
+	replies map[replicaLocation]reply
 	live    func(node int32) bool
 }
 
 // survey asks all replicas of some partitions for their logs.
 func (r *round) survey(ctx context.Context, refs []metadata.PartitionRef) []survey {
-	var places []place
+	var locations []replicaLocation
 	for _, ref := range refs {
 		for _, x := range ref.Partition.All() {
-			places = append(places, place{ref.Partition.Group, x.Node})
+			locations = append(locations, replicaLocation{ref.Partition.Group, x.Node})
 		}
 	}
-	replies := r.callAll(ctx, request{Task: taskSurvey, Index: r.img.Index}, places)
+	replies := r.callAll(ctx, request{Task: taskSurvey, Index: r.img.Index}, locations)
 	surveys := make([]survey, len(refs))
 	for i, ref := range refs {
 		_, epoch := r.cfg.View.Leader(ref.Partition.Group)
@@ -75,7 +75,7 @@ func summarize(ref metadata.PartitionRef, o observation) survey {
 	p := ref.Partition
 	s := survey{ref: ref, node: o.self, term: max(p.Recovery.Term, uint64(max(o.epoch, 0)))}
 	for _, x := range p.All() {
-		got := o.replies[place{p.Group, x.Node}]
+		got := o.replies[replicaLocation{p.Group, x.Node}]
 		if got.Error == "" && got.Replica == x.ID && !p.Lost(x.ID) {
 			s.addUsable(x, got)
 		} else {

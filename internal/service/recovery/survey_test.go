@@ -31,10 +31,10 @@ func refOf(topic string, raftGroup uint64, recovery metadata.Recovery) metadata.
 // surveyed returns the survey of a partition whose replicas are empty, apart from the changes.
 func surveyed(changes ...change) survey {
 	s := &scene{ref: refOf("t", testGroup, metadata.Recovery{}), down: map[int32]bool{}}
-	s.observation = observation{self: 9, epoch: -1, replies: map[place]reply{}}
+	s.observation = observation{self: 9, epoch: -1, replies: map[replicaLocation]reply{}}
 	s.live = func(node int32) bool { return !s.down[node] }
 	for _, x := range s.ref.Partition.Replicas {
-		s.replies[place{testGroup, x.Node}] = reply{Replica: x.ID}
+		s.replies[replicaLocation{testGroup, x.Node}] = reply{Replica: x.ID}
 	}
 	for _, c := range changes {
 		c(s)
@@ -44,9 +44,9 @@ func surveyed(changes ...change) survey {
 
 func replyOf(node int32, edit func(*reply)) change {
 	return func(s *scene) {
-		got := s.replies[place{testGroup, node}]
+		got := s.replies[replicaLocation{testGroup, node}]
 		edit(&got)
-		s.replies[place{testGroup, node}] = got
+		s.replies[replicaLocation{testGroup, node}] = got
 	}
 }
 

@@ -70,7 +70,7 @@ func (s *Service) do(ctx context.Context, req *request, raftGroup uint64, out *r
 	img := s.cfg.Metadata.Image()
 	r, open := s.openReplica(img, raftGroup)
 	if !open {
-		out.Closed = s.mayBeSound(img, raftGroup)
+		out.Closed = s.mayBeIntact(img, raftGroup)
 		return errors.New("the replica is not open")
 	}
 	var err error
@@ -79,8 +79,8 @@ func (s *Service) do(ctx context.Context, req *request, raftGroup uint64, out *r
 		err = s.reportLog(ctx, r, out)
 	case taskLead:
 		err = r.lead(ctx, out)
-	case taskJudge:
-		out.Verdicts, err = s.judge(ctx, r.p.Index(), req.Open)
+	case taskDecide:
+		out.Actions, err = s.decideTransactions(ctx, r.p.Index(), req.Open)
 	case taskEnd:
 		err = s.writeMarkers(ctx, r.p, req.Endings[raftGroup])
 	case taskLower:
@@ -111,7 +111,7 @@ func (s *Service) openReplica(img *metadata.Image, raftGroup uint64) (localRepli
 }
 
 // mayBeIntact reports whether a replica is closed for a reason other than corruption.
-func (s *Service) mayBeSound(img *metadata.Image, raftGroup uint64) bool {
+func (s *Service) mayBeIntact(img *metadata.Image, raftGroup uint64) bool {
 	ref, exists := img.Groups.Get(raftGroup)
 	if !exists {
 		return false
@@ -199,8 +199,8 @@ func openTransactions(p *partition.Partition) []txn.Open {
 }
 
 // decideTransactions does taskDecide for a partition of the transaction coordinator.
-func (s *Service) judge(ctx context.Context, index int32, open []txn.Open) ([]txn.Verdict, error) {
-	return await(ctx, s.cfg.Clock, func(done func([]txn.Verdict, error)) {
+func (s *Service) decideTransactions(ctx context.Context, index int32, open []txn.Open) ([]txn.RecoveryAction, error) {
+	return await(ctx, s.cfg.Clock, func(done func([]txn.RecoveryAction, error)) {
 		s.cfg.Transactions.Settle(index, open, done)
 	})
 }

@@ -65,11 +65,11 @@ func (j *job) replaceChanged(ctx context.Context, next *objformat.List) error {
 	sums := checksummer{tier: j.t}
 	return j.view(ctx, &old).Each(func(o objformat.Object) error {
 		j.steps.Add(1)
-		localSum, err := sums.of(max(o.From, old.Start), o.To)
+		localChecksum, err := sums.of(max(o.From, old.Start), o.To)
 		if err != nil {
 			return err
 		}
-		if !keepsObject(o, localSum, next.End, j.s.ObjectBytes) {
+		if !keepsObject(o, localChecksum, next.End, j.s.ObjectBytes) {
 			return nil
 		}
 		if err := j.uploadUpTo(ctx, next, o.From); err != nil {
@@ -82,10 +82,10 @@ func (j *job) replaceChanged(ctx context.Context, next *objformat.List) error {
 // keepsObject reports whether an object of a compacted log stays in the new list, which so far ends
 // at listEnd. It must equal the local records. A small object that follows a changed range is
 // uploaded again with that range, so that the number of objects does not grow.
-func keepsObject(o objformat.Object, localSum, listEnd, fullBytes int64) bool {
+func keepsObject(o objformat.Object, localChecksum, listEnd, fullBytes int64) bool {
 	followsChange := listEnd < o.From
 	small := o.Bytes < fullBytes/4
-	return localSum == o.Sum && !(small && followsChange)
+	return localChecksum == o.Sum && !(small && followsChange)
 }
 
 // checksummer computes the checksums of local batches. It reuses its buffer.

@@ -28,9 +28,9 @@ const (
 )
 
 // within returns the cut, and subtracts its size from budget. If the cut does not fit, it returns a partial one.
-func (c Cut) within(room *int) Cut {
-	if size := len(c.Shares) + openBytes*len(c.Open); size <= *room {
-		*room -= size
+func (c Cut) within(budget *int) Cut {
+	if size := len(c.Shares) + openBytes*len(c.Open); size <= *budget {
+		*budget -= size
 		return c
 	}
 	c.Open = nil
@@ -42,9 +42,9 @@ func (c Cut) within(room *int) Cut {
 // SetCuts gives a request the cuts of its Groups.
 func (r *Request) SetCuts(of func(group uint64) *Cut) {
 	r.Cuts = map[uint64]Cut{}
-	room := cutBytes
+	budget := cutBytes
 	for _, g := range r.Groups {
-		r.Cuts[g] = of(g).within(&room)
+		r.Cuts[g] = of(g).within(&budget)
 	}
 }
 
@@ -107,7 +107,7 @@ func (j *job) confirmCut(ctx context.Context, pin *pinRequest) error {
 	}
 	hold, cut := j.t.Cut()
 	if hold == 0 || hold != pin.hold {
-		j.lose(pin, errNoCut)
+		j.invalidateCut(pin, errNoCut)
 		return nil
 	}
 	if cut == nil {
@@ -117,7 +117,7 @@ func (j *job) confirmCut(ctx context.Context, pin *pinRequest) error {
 		return err
 	}
 	if _, kept := j.t.Cut(); kept != cut {
-		j.lose(pin, errNoCut)
+		j.invalidateCut(pin, errNoCut)
 		return nil
 	}
 	j.answer(pin, PinStatus{Cut: &Cut{Cut: *cut}, Commits: j.commits.Producers()})
@@ -170,7 +170,7 @@ func (j *job) keepCut(pin *pinRequest) (bool, error) {
 	}
 	_, pin.kept = j.t.Cut()
 	if pin.kept == nil || pin.kept.Hold != pin.cut.Hold {
-		j.lose(pin, errNoCut)
+		j.invalidateCut(pin, errNoCut)
 		return false, nil
 	}
 	log, err := j.logState(pin.kept)
@@ -180,7 +180,7 @@ func (j *job) keepCut(pin *pinRequest) (bool, error) {
 	}
 	if err := checkCut(pin.kept, log, hold != 0); err != nil {
 		j.t.EndCut(pin.cut.Hold)
-		j.lose(pin, err)
+		j.invalidateCut(pin, err)
 		return false, nil
 	}
 	pin.end = pin.kept.Stable
@@ -213,14 +213,14 @@ func (j *job) pinCut(ctx context.Context, pin *pinRequest) error {
 	cut := pin.kept
 	saved := objformat.Saved{List: *j.t.List(), Term: j.term, Shares: cut.Shares}
 	if err := checkCut(cut, logState{start: saved.List.Start, listEnd: saved.List.End}, true); err != nil {
-		j.lose(pin, err)
+		j.invalidateCut(pin, err)
 		return nil
 	}
 	if err := j.addTail(ctx, &saved.List, cut, pin.commits); err != nil {
 		return err
 	}
 	if _, kept := j.t.Cut(); kept != cut { // Compaction may have changed what was read.
-		j.lose(pin, errNoCut)
+		j.invalidateCut(pin, errNoCut)
 		return nil
 	}
 	if err := j.writePin(ctx, pin, saved); err != nil {
@@ -234,7 +234,7 @@ func (j *job) pinCut(ctx context.Context, pin *pinRequest) error {
 }
 
 // invalidateCut tells the controller that the cut is lost, so that it chooses another point in time.
-func (j *job) lose(pin *pinRequest, why error) { j.answer(pin, PinStatus{Lost: why.Error()}) }
+func (j *job) invalidateCut(pin *pinRequest, why error) { j.answer(pin, PinStatus{Lost: why.Error()}) }
 
 // isCut reports whether the partition keeps a cut. The job must not move the log start then,
 // because it would wait for itself.

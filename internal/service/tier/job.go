@@ -253,6 +253,6 @@ func (j *job) putList(ctx context.Context, saved objformat.Saved) error {
 		j.sweeping.wanted = true
 	}
 	j.savedVersion = version
-	j.shares = savedShares{sum: sha256.Sum256(saved.Shares), comparedAt: j.s.Clock.Now()}
+	j.shares = savedShares{checksum: sha256.Sum256(saved.Shares), comparedAt: j.s.Clock.Now()}
 	return nil
 }

@@ -58,10 +58,10 @@ func (s *Service) requestPins(req *Request) []PinStatus {
 			all = append(all, j.requestPin(req))
 		}
 	}
-	room := cutBytes
+	budget := cutBytes
 	for i, status := range all {
 		if status.Cut != nil {
-			all[i].Cut = new(status.Cut.within(&room))
+			all[i].Cut = new(status.Cut.within(&budget))
 		}
 	}
 	return all

@@ -11,7 +11,7 @@ import (
 
 // savedShares describes the state of share groups that a job has saved last, with a list.
 type savedShares struct {
-	sum        [sha256.Size]byte
+	checksum   [sha256.Size]byte
 	comparedAt time.Time // with the partition's
 }
 
@@ -27,7 +27,7 @@ func (j *job) saveShares(ctx context.Context) error {
 
 // saveChangedShares saves a new version of the list with a state of share groups, unless the last one has it.
 func (j *job) saveChangedShares(ctx context.Context, shares []byte) error {
-	if sha256.Sum256(shares) == j.shares.sum {
+	if sha256.Sum256(shares) == j.shares.checksum {
 		j.shares.comparedAt = j.s.Clock.Now()
 		return nil
 	}

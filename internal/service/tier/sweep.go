@@ -17,25 +17,25 @@ const (
 )
 
 // referrer reports whether a list refers to an object. objformat.View implements it.
-type namer interface {
+type referrer interface {
 	Names(objformat.Object) (bool, error)
 }
 
 // references are the lists that protect objects from garbage collection.
 type references struct {
-	version int64   // of base
-	base    namer   // the list by which the folder is swept
-	pins    []namer // the lists of backups
+	version int64      // of base
+	base    referrer   // the list by which the folder is swept
+	pins    []referrer // the lists of backups
 }
 
 // reachability says why an object is kept, or that it is garbage. The zero value keeps it.
-type verdict int
+type reachability int
 
 const (
-	undecided verdict = iota
-	newer             // a list after the base may name it
-	listed            // the base names it
-	pinned            // a backup names it, or may do so
+	undecided reachability = iota
+	newer                  // a list after the base may name it
+	listed                 // the base names it
+	pinned                 // a backup names it, or may do so
 	garbage
 )
 
@@ -43,7 +43,7 @@ const (
 //
 // Only the list of an object's own version can add it. So if the object is not newer than the base and the base lacks
 // it, no later list has it. That holds even if the sweeping leader is deposed.
-func judge(o objformat.Object, refs references) (verdict, error) {
+func classifyObject(o objformat.Object, refs references) (reachability, error) {
 	if o.Version > refs.version {
 		return newer, nil
 	}
@@ -116,7 +116,7 @@ func (w *sweeper) scan(ctx context.Context, part string) error {
 }
 
 func (w *sweeper) visit(ctx context.Context, o objformat.Object) error {
-	v, err := judge(o, w.refs)
+	v, err := classifyObject(o, w.refs)
 	if err != nil {
 		return err
 	}

@@ -136,7 +136,7 @@ func NewAccess(w *Model, bound time.Duration) *Access {
 
 // CheckAuthorization checks that a request was correctly allowed or denied. It is called when the node
 // responds.
-func (a *Access) Judge(u *User, op auth.Operation, kind auth.ResourceType, name string, sent time.Time, refused bool, where string) {
+func (a *Access) CheckAuthorization(u *User, op auth.Operation, kind auth.ResourceType, name string, sent time.Time, refused bool, where string) {
 	from := a.window(u, sent)
 	if a.Enforced.IsZero() || from.Before(a.Enforced) {
 		return // ACLs did not count on every node
@@ -154,7 +154,7 @@ func (a *Access) Judge(u *User, op auth.Operation, kind auth.ResourceType, name 
 }
 
 // CheckLogin checks that a user's authentication correctly succeeded or failed.
-func (a *Access) JudgeLogin(u *User, sent time.Time, refused bool, where string) {
+func (a *Access) CheckLogin(u *User, sent time.Time, refused bool, where string) {
 	from, now := a.window(u, sent), a.w.Clock.Now()
 	switch {
 	case refused && u.Exists.always(true, from, now):

@@ -296,7 +296,7 @@ func (w *Model) CheckGroups() {
 	}
 	for _, p := range t.Partitions {
 		for _, r := range p.Replicas {
-			if n := w.Nodes[r.Node-1]; w.Failed == nil && !n.Ruined && !w.wasRemoved(p, r) {
+			if n := w.Nodes[r.Node-1]; w.Failed == nil && !n.Unrecoverable && !w.wasRemoved(p, r) {
 				if v, _ := n.Process.Core.Partitions().Lookup(t.Name, p.Index); len(v.Damage()) == 0 {
 					w.GroupLogs.partition(p.Index).checkReplica(v)
 				}

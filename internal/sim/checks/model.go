@@ -239,11 +239,11 @@ func (b *Batch) shape() batchgen.Shape {
 	n := int(b.ID / 8)
 	switch {
 	case b.ID%8 != 0:
-		return batchgen.Sound()[0]
+		return batchgen.Valid()[0]
 	case !b.idempotent && n%3 == 0:
 		return batchgen.Refused()[n/3%len(batchgen.Refused())]
 	}
-	return batchgen.Sound()[n%len(batchgen.Sound())]
+	return batchgen.Valid()[n%len(batchgen.Valid())]
 }
 
 // recordSum is a checksum of a record and its index in the batch. A batch's checksum is the sum of its
@@ -499,7 +499,7 @@ const TransientPrefix = "passing"
 
 // isWritten returns whether clients write to a topic that is not among Model.Partitions.
 func isWritten(topic string) bool {
-	return metadata.IsInternal(topic) || topic == metadata.SchemasTopic || topic == TransactionTopic || topic == LetterTopic ||
+	return metadata.IsInternal(topic) || topic == metadata.SchemasTopic || topic == TransactionTopic || topic == DeadLetterTopic ||
 		topic == JobsTopic
 }
 

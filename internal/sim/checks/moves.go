@@ -84,7 +84,7 @@ func (w *Model) NoStrayReplicas() bool {
 // strayReplica returns a node that holds a replica of a partition which has moved away from it.
 func (w *Model) strayReplica(t *metadata.Topic, p *metadata.Partition) (node int32, ok bool) {
 	for _, n := range w.Nodes {
-		if n.Ruined || n.Process == nil || slices.Contains(NodesOf(p), n.ID) || p.Change != nil {
+		if n.Unrecoverable || n.Process == nil || slices.Contains(NodesOf(p), n.ID) || p.Change != nil {
 			continue
 		}
 		if v, ok := n.Process.Core.Partitions().Lookup(t.Name, p.Index); ok && v.Group() == p.Group {

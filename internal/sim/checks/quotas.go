@@ -21,7 +21,7 @@ type Quotas struct {
 	// counted it, so their answers to clients are not checked any more.
 	Unsure  map[*engine.Process]bool
 	seen    map[*engine.Process]*quota.Set // which was checked last
-	sighted map[*engine.Process]sighting
+	sighted map[*engine.Process]quotaObservation
 	usages  map[usageOf]*usage
 }
 
@@ -42,7 +42,7 @@ type Alteration struct{ to quota.Values }
 // NewQuotas returns Quotas for these entities.
 func NewQuotas(w *Model, entities []*EntityQuotas) *Quotas {
 	return &Quotas{w: w, Entities: entities, Unsure: map[*engine.Process]bool{}, seen: map[*engine.Process]*quota.Set{},
-		sighted: map[*engine.Process]sighting{}, usages: map[usageOf]*usage{}}
+		sighted: map[*engine.Process]quotaObservation{}, usages: map[usageOf]*usage{}}
 }
 
 // Begin notes that an alteration is about to be asked for.
@@ -175,7 +175,7 @@ func (u *usage) spend(now time.Time, rate, seconds float64) {
 }
 
 // quotaObservation records which quotas a process had at a time of its clock.
-type sighting struct {
+type quotaObservation struct {
 	quotas *quota.Set
 	at     time.Time
 }
@@ -184,7 +184,7 @@ type sighting struct {
 // since just after the last observation, so they count from then on.
 func (q *Quotas) follow(p *engine.Process) {
 	last, s := q.sighted[p], p.Core.Metadata().Image().Quotas
-	q.sighted[p] = sighting{s, p.Clock().Now()}
+	q.sighted[p] = quotaObservation{s, p.Clock().Now()}
 	if s == last.quotas {
 		return
 	}

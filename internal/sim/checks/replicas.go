@@ -23,7 +23,7 @@ const (
 func (w *Model) ReplicasEqual() bool {
 	var img *metadata.Image
 	for _, n := range w.Members {
-		if n.Ruined {
+		if n.Unrecoverable {
 			continue
 		}
 		if !n.Up() || !n.Process.Registered {
@@ -48,11 +48,11 @@ func (w *Model) ReplicasEqual() bool {
 func (w *Model) equalReplicas(t *metadata.Topic, p *metadata.Partition) bool {
 	var first *partition.Partition
 	var applied uint64
-	if p.Change != nil && !w.AnyRuined() {
+	if p.Change != nil && !w.AnyUnrecoverable() {
 		return false
 	}
 	for _, r := range p.Replicas {
-		if w.Nodes[r.Node-1].Ruined || w.wasRemoved(p, r) {
+		if w.Nodes[r.Node-1].Unrecoverable || w.wasRemoved(p, r) {
 			continue
 		}
 		if w.Nodes[r.Node-1].Standing != engine.Member {
@@ -64,7 +64,7 @@ func (w *Model) equalReplicas(t *metadata.Topic, p *metadata.Partition) bool {
 		if !ok || !ok2 || v.Group() != p.Group || v.ReplicaID() != r.ID || len(v.Damage()) > 0 || raft.Fenced() {
 			return false
 		}
-		if raft.Status().LeaderNode < 0 && !w.AnyRuined() {
+		if raft.Status().LeaderNode < 0 && !w.AnyUnrecoverable() {
 			return false // It can't be read during an election.
 		}
 		if first == nil {
@@ -94,7 +94,7 @@ func (w *Model) wasRemoved(p *metadata.Partition, r metadata.Replica) bool {
 func (w *Model) CheckMetadata() {
 	var first []byte
 	for _, n := range w.Members {
-		if n.Ruined {
+		if n.Unrecoverable {
 			continue
 		}
 		b, err := controller.EncodeImage(n.Image())
@@ -127,7 +127,7 @@ func (w *Model) CheckPartition(p *Partition) {
 	var firstNode int32
 	var firstStart, firstHW int64
 	for _, r := range t.Partitions[p.Index].Replicas {
-		if w.Nodes[r.Node-1].Ruined || w.wasRemoved(t.Partitions[p.Index], r) {
+		if w.Nodes[r.Node-1].Unrecoverable || w.wasRemoved(t.Partitions[p.Index], r) {
 			continue
 		}
 		v, _ := w.Nodes[r.Node-1].Process.Core.Partitions().Lookup(p.Topic, p.Index)

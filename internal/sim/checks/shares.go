@@ -13,9 +13,9 @@ import (
 
 // These are the share group of a run, its dead-letter topic, and its record lock duration.
 const (
-	ShareGroup  = "queue"
-	LetterTopic = "dlq.queue"
-	ShareLock   = time.Second
+	ShareGroup      = "queue"
+	DeadLetterTopic = "dlq.queue"
+	ShareLock       = time.Second
 )
 
 // Shares is the model of ShareGroup, which reads committed records from the earliest on. This file

@@ -79,7 +79,7 @@ func (s *Shares) Unfinished() string {
 // accepted, or have a dead-letter record.
 func (s *Shares) Check() {
 	s.Observe()
-	if !s.eachRecord(LetterTopic, 0, s.checkLetter) {
+	if !s.eachRecord(DeadLetterTopic, 0, s.checkDeadLetter) {
 		return
 	}
 	for _, q := range s.Queues {
@@ -106,9 +106,9 @@ func (s *Shares) Check() {
 	}
 }
 
-func (s *Shares) checkLetter(_ int64, letter record.Record) error {
+func (s *Shares) checkDeadLetter(_ int64, deadLetter record.Record) error {
 	says := map[string]string{}
-	for _, h := range letter.Headers {
+	for _, h := range deadLetter.Headers {
 		says[strings.TrimPrefix(string(h.Key), "__dlq.errors.")] = string(h.Value)
 	}
 	i := slices.IndexFunc(s.Queues, func(q *Queue) bool { return q.String() == says["topic"]+"-"+says["partition"] })
@@ -129,7 +129,7 @@ func (s *Shares) checkLetter(_ int64, letter record.Record) error {
 
 // eachRecord calls f for the committed records of a partition, and reports whether it has read all.
 func (s *Shares) eachRecord(topic string, index int32, f func(offset int64, r record.Record) error) bool {
-	replicas, _ := s.w.soundReplicas(s.w.IntactNode().Image().Topics.At(topic).Partitions[index])
+	replicas, _ := s.w.readableReplicas(s.w.IntactNode().Image().Topics.At(topic).Partitions[index])
 	if len(replicas) == 0 {
 		return false
 	}

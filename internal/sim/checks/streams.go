@@ -103,7 +103,7 @@ func (s *Streams) Committing(t *Tenure) (succeeded func()) {
 }
 
 // WhyUnstable returns why the group is not stable, or "".
-func (s *Streams) Unrest() string {
+func (s *Streams) WhyUnstable() string {
 	var copies [StreamsTasks][Warmup + 1]int
 	for _, m := range s.Members {
 		more := -StreamsTasks / len(s.Members)

@@ -160,9 +160,9 @@ func (w *Model) CheckTransactions() {
 }
 
 // readableReplicas returns the replicas of a partition that can be read, with their nodes.
-func (w *Model) soundReplicas(m *metadata.Partition) (out []*partition.Partition, nodes []int32) {
+func (w *Model) readableReplicas(m *metadata.Partition) (out []*partition.Partition, nodes []int32) {
 	for _, r := range m.Replicas {
-		if n := w.Nodes[r.Node-1]; !n.Ruined && !w.wasRemoved(m, r) {
+		if n := w.Nodes[r.Node-1]; !n.Unrecoverable && !w.wasRemoved(m, r) {
 			if v, ok := n.Process.Core.Partitions().Group(m.Group); ok && len(v.Damage()) == 0 {
 				out, nodes = append(out, v), append(nodes, r.Node)
 			}
@@ -173,7 +173,7 @@ func (w *Model) soundReplicas(m *metadata.Partition) (out []*partition.Partition
 
 // start returns the highest log start of a partition's replicas.
 func (s *Transactions) start(p *Partition, m *metadata.Partition) (start int64) {
-	replicas, _ := s.w.soundReplicas(m)
+	replicas, _ := s.w.readableReplicas(m)
 	for _, v := range replicas {
 		start = max(start, v.LogStart())
 	}
@@ -184,7 +184,7 @@ func (s *Transactions) start(p *Partition, m *metadata.Partition) (start int64) 
 // committed records get.
 func (s *Transactions) checkReplicas(p *Partition, m *metadata.Partition) (first []*TaggedBatch) {
 	w := s.w
-	replicas, nodes := w.soundReplicas(m)
+	replicas, nodes := w.readableReplicas(m)
 	for i, v := range replicas {
 		where := fmt.Sprint("node ", nodes[i], " in the end")
 		raw, err := ReadTiers(w.Config.Store, v)

@@ -33,7 +33,7 @@ func (a *auditor) run() {
 		}
 		start, hw := v.LogStart(), v.HighWatermark()
 		raw, err := checks.ReadReplica(v, start, hw)
-		if err != nil || w.BitsFlipped() && !sound(raw) {
+		if err != nil || w.BitsFlipped() && !checksumsValid(raw) {
 			continue // it is being repaired, or corrupt; consumers would get an error
 		}
 		w.Model.Audit(a.part, start, hw, raw, fmt.Sprint("node ", n.ID, " read whole"))

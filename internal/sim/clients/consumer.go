@@ -121,7 +121,7 @@ func (c *consumer) checkFetched(rp *kmsg.FetchResponseTopicPartition, node int32
 	if len(rp.RecordBatches) == 0 {
 		return
 	}
-	if w.Nodes[node-1].FlippedBits > 0 && !sound(rp.RecordBatches) {
+	if w.Nodes[node-1].FlippedBits > 0 && !checksumsValid(rp.RecordBatches) {
 		// The node has not found this corruption yet. Clients check fetched batches, and go to another
 		// node.
 		w.Counts["damaged batches refused by clients"]++
@@ -163,7 +163,7 @@ func abortedOf(rp *kmsg.FetchResponseTopicPartition) (list []checks.AbortedTrans
 }
 
 // checksumsValid returns whether batches have correct checksums.
-func sound(raw []byte) bool {
+func checksumsValid(raw []byte) bool {
 	for len(raw) > 0 {
 		h, err := record.ParseHeader(raw)
 		if err != nil || h.Size() > len(raw) {

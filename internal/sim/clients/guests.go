@@ -70,13 +70,13 @@ func (g *guest) connect(node int32, tunnel bool) {
 	sent, where := w.Clock.Now(), g.where()
 	refused, err := g.conn.logIn(u)
 	if err == nil || refused {
-		w.Access.JudgeLogin(u, sent, refused, where)
+		w.Access.CheckLogin(u, sent, refused, where)
 	}
 	if err != nil {
 		g.hangUp()
 		return
 	}
-	g.conn.turnedAway = func(sent time.Time, _ error) { w.Access.JudgeLogin(u, sent, true, where) }
+	g.conn.turnedAway = func(sent time.Time, _ error) { w.Access.CheckLogin(u, sent, true, where) }
 }
 
 // where names the connection in the report of a violation.
@@ -103,10 +103,10 @@ func (g *guest) try(part *checks.Partition, what int) (refused, answered bool) {
 	if !w.Created[part.TopicIndex] {
 		return false, false
 	}
-	judge := func(op auth.Operation, kind auth.ResourceType, name string, code int16) {
+	checkCode := func(op auth.Operation, kind auth.ResourceType, name string, code int16) {
 		answered = true
 		refused = code == kerr.TopicAuthorizationFailed.Code || code == kerr.GroupAuthorizationFailed.Code
-		w.Access.Judge(g.user, op, kind, name, sent, refused, where)
+		w.Access.CheckAuthorization(g.user, op, kind, name, sent, refused, where)
 	}
 	if what == tryWrite && part.Compacted != nil {
 		what = tryRead // the checks tell the batches of compacted partitions by their sequences
@@ -114,7 +114,7 @@ func (g *guest) try(part *checks.Partition, what int) (refused, answered bool) {
 	if what == tryWrite {
 		g.writes.Partition, g.writes.ID = part, -1
 		b := w.Model.NewBatch(&g.writes, g.Rand, int32(1+g.Rand.IntN(3)), 20+g.Rand.IntN(100))
-		k.await(w.sendBatch(k, b, func(code int16) { judge(auth.Write, auth.Topic, part.Topic, code) }), w.Workload.Patience)
+		k.await(w.sendBatch(k, b, func(code int16) { checkCode(auth.Write, auth.Topic, part.Topic, code) }), w.Workload.Patience)
 		b.Bytes = nil
 		return refused, answered
 	}
@@ -127,7 +127,7 @@ func (g *guest) try(part *checks.Partition, what int) (refused, answered bool) {
 		f.MaxWaitMillis, f.MinBytes, f.MaxBytes, f.SessionEpoch = int32(g.Rand.IntN(500)), 1, 1<<10, -1
 		fetchPart(f, part.Topic, part.Index, part.AckedEnd, 1<<10)
 		req, hear = f, func(resp kmsg.Response) {
-			judge(auth.Read, auth.Topic, part.Topic, resp.(*kmsg.FetchResponse).Topics[0].Partitions[0].ErrorCode)
+			checkCode(auth.Read, auth.Topic, part.Topic, resp.(*kmsg.FetchResponse).Topics[0].Partitions[0].ErrorCode)
 		}
 	case tryList:
 		l := kmsg.NewPtrListOffsetsRequest()
@@ -137,14 +137,14 @@ func (g *guest) try(part *checks.Partition, what int) (refused, answered bool) {
 		t.Partitions = append(t.Partitions, p)
 		l.Topics = append(l.Topics, t)
 		req, hear = l, func(resp kmsg.Response) {
-			judge(auth.Describe, auth.Topic, part.Topic, resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].ErrorCode)
+			checkCode(auth.Describe, auth.Topic, part.Topic, resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].ErrorCode)
 		}
 	default:
 		o := kmsg.NewPtrOffsetFetchRequest()
 		o.SetVersion(7)
 		o.Group = guestGroup
 		req, hear = o, func(resp kmsg.Response) {
-			judge(auth.Describe, auth.Group, guestGroup, resp.(*kmsg.OffsetFetchResponse).ErrorCode)
+			checkCode(auth.Describe, auth.Group, guestGroup, resp.(*kmsg.OffsetFetchResponse).ErrorCode)
 		}
 	}
 	_, _ = k.Ask(req, hear) // without an answer there is nothing to check

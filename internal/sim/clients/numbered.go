@@ -187,9 +187,9 @@ func (n *Numbered) Open() (open []string) {
 }
 
 // Violations returns the rules that were broken, and how many records were acknowledged.
-func (n *Numbered) Judge() (broken []string, acknowledged int) {
+func (n *Numbered) Violations() (broken []string, acknowledged int) {
 	for _, got := range n.readings {
-		broken = append(broken, n.ledger.Judge(got, n.deleted)...)
+		broken = append(broken, n.ledger.Violations(got, n.deleted)...)
 	}
 	return broken, n.ledger.Count()[numbered.Acknowledged]
 }

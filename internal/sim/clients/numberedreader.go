@@ -140,15 +140,15 @@ func (r *numberedReader) fetch(node int32, at []*position) bool {
 		r.retry("fetching", code)
 		return false
 	}
-	sound := true
+	succeeded := true
 	for i := range answer.Topics {
 		for j := range answer.Topics[i].Partitions {
 			rp := &answer.Topics[i].Partitions[j]
 			p := r.at[slices.IndexFunc(r.at, func(p *position) bool { return p.partition == rp.Partition })]
-			sound = r.take(p, rp) && sound
+			succeeded = r.take(p, rp) && succeeded
 		}
 	}
-	return sound
+	return succeeded
 }
 
 // take reads the records of a partition. It returns false if there was an error.

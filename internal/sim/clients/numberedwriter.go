@@ -170,13 +170,13 @@ func (x *numberedWriter) round(abort bool) {
 		x.restart()
 		return
 	}
-	fate := numbered.Acknowledged
+	outcome := numbered.Acknowledged
 	if abort {
-		fate = numbered.Aborted
+		outcome = numbered.Aborted
 	}
 	for _, o := range x.out {
 		for _, b := range o.all {
-			x.settle(o, b, fate)
+			x.settle(o, b, outcome)
 		}
 	}
 }
@@ -193,7 +193,7 @@ func (x *numberedWriter) restart() {
 	}
 }
 
-func (x *numberedWriter) settle(o *outbox, b *numberedBatch, f numbered.Fate) {
+func (x *numberedWriter) settle(o *outbox, b *numberedBatch, f numbered.Outcome) {
 	for i := range b.count {
 		x.n.ledger.Settle(o.Stream, b.from+i, f)
 	}

@@ -157,7 +157,7 @@ func (p *poller) checkFetched(r *kmsg.FetchResponse, from *engine.Node) (n int, 
 				if x != nil && rp.ErrorCode == 1 {
 					x.at = max(x.part.RequestedStart, x.at) // records were deleted
 				}
-			case from.FlippedBits > 0 && !sound(rp.RecordBatches):
+			case from.FlippedBits > 0 && !checksumsValid(rp.RecordBatches):
 				return 0, false, false, false
 			default:
 				end := x.at

@@ -227,7 +227,7 @@ func (p *producer) send(b *checks.Batch) {
 
 // sendBatch sends a batch, and notes the outcome. checkCode, if it is not nil, is given the answer
 // first.
-func (w *Load) sendBatch(k *Conn, b *checks.Batch, judge func(code int16)) *answer {
+func (w *Load) sendBatch(k *Conn, b *checks.Batch, checkCode func(code int16)) *answer {
 	part := b.Partition()
 	req := kmsg.NewPtrProduceRequest()
 	req.SetVersion(9)
@@ -246,8 +246,8 @@ func (w *Load) sendBatch(k *Conn, b *checks.Batch, judge func(code int16)) *answ
 	}
 	return k.send(req, func(resp kmsg.Response) {
 		r := produced(resp)
-		if judge != nil {
-			judge(r.ErrorCode)
+		if checkCode != nil {
+			checkCode(r.ErrorCode)
 		}
 		if k := kerr.ErrorForCode(r.ErrorCode); k == nil {
 			w.Model.Acknowledge(b, r.BaseOffset)

@@ -20,7 +20,7 @@ func (w *Load) LiftQuotas() {
 		return
 	}
 	what := "the last alteration has no answer"
-	t := &quotaAdmin{guard: &guard{}}
+	t := &quotaAdmin{aclAdmin: &aclAdmin{}}
 	checked, lifted := false, false
 	t.Client = w.NewClient(func(*Client) {
 		for !w.quotaAdmin.over {
@@ -69,7 +69,7 @@ func (t *quotaAdmin) lift() {
 // compare asks every node for its quotas, and returns the first thing that is wrong with them.
 func (t *quotaAdmin) compare(wrong func(*quota.Set) string) string {
 	for _, n := range t.w.Members {
-		if n.Ruined {
+		if n.Unrecoverable {
 			continue
 		}
 		s, err := t.describe(n)
@@ -126,11 +126,11 @@ func (t *quotaAdmin) describe(n *engine.Node) (*quota.Set, error) {
 // on every node from the answer on.
 func (w *Load) FinishQuotas() {
 	i := slices.IndexFunc(w.Model.Partitions, func(p *checks.Partition) bool { return p.Compacted == nil })
-	if w.Quotas == nil || w.Failed != nil || i < 0 || w.AnyRuined() { // the first quota needs all nodes
+	if w.Quotas == nil || w.Failed != nil || i < 0 || w.AnyUnrecoverable() { // the first quota needs all nodes
 		return
 	}
 	done := false
-	t := &quotaAdmin{guard: &guard{}}
+	t := &quotaAdmin{aclAdmin: &aclAdmin{}}
 	t.Client = w.NewClient(func(*Client) { t.atRest(w.Model.Partitions[i]); done = true })
 	if !w.Run(w.Bound(4*checks.WritableWithin), func() bool { return done }) && w.Failed == nil {
 		w.Fail("quotas can't be changed %v after healing: %s", w.Bound(4*checks.WritableWithin), w.Describe())

@@ -17,7 +17,7 @@ import (
 // quotaAdmin is an administrator that sets, changes and removes quotas: of spenders, and of all
 // other clients.
 type quotaAdmin struct {
-	*guard
+	*aclAdmin
 	over bool
 }
 
@@ -52,7 +52,7 @@ func (w *Load) StartQuotas() {
 		}
 	}
 	w.Quotas = checks.NewQuotas(w.Model, entities)
-	t := &quotaAdmin{guard: &guard{}}
+	t := &quotaAdmin{aclAdmin: &aclAdmin{}}
 	t.Client = w.NewClient(func(*Client) { t.run() })
 	w.quotaAdmin = t
 	for i := range spenders {

@@ -132,7 +132,7 @@ func (c *Client) CommitFor(g *checks.Group, offset int64) string {
 
 // DeleteGroup deletes a group or, if part is not nil, its offset of that partition.
 func (c *Client) DeleteGroup(g *checks.Group, part *checks.Partition) string {
-	k := &keeper{groupMember: &groupMember{Client: c, g: g, name: "script", generation: -1}}
+	k := &offsetClient{groupMember: &groupMember{Client: c, g: g, name: "script", generation: -1}}
 	return k.insist(func() (*kerr.Error, error) {
 		if part != nil {
 			return k.removeOffset(g, part)

@@ -200,11 +200,11 @@ func (m *shareMember) exchange(s *shareSession, queues []*checks.Queue, idle boo
 	}
 	asked := m.l.Begin(s.id, func() bool { return !s.broken && s.epoch >= 0 }, s.held)
 	s.held = slices.DeleteFunc(slices.Clone(s.held), func(h *checks.Hold) bool { return h.Ack != share.Renew })
-	sound := true
-	judge := func(code int16) *kerr.Error {
+	succeeded := true
+	checkCode := func(code int16) *kerr.Error {
 		k := typed(code)
 		if k != nil && k != kerr.InvalidRecordState {
-			if sound = false; !k.Retriable {
+			if succeeded = false; !k.Retriable {
 				m.w.Fail("%s: %T: %v, which reaches the application", s.id, req, k)
 			}
 		}
@@ -213,18 +213,18 @@ func (m *shareMember) exchange(s *shareSession, queues []*checks.Queue, idle boo
 	_, err := s.Ask(req, func(resp kmsg.Response) {
 		switch resp := resp.(type) {
 		case *kmsg.ShareAcknowledgeResponse:
-			judge(resp.ErrorCode)
+			checkCode(resp.ErrorCode)
 			for _, t := range resp.Topics {
 				for _, p := range t.Partitions {
-					asked.Acknowledged(m.queue(t.TopicID, p.Partition), judge(p.ErrorCode))
+					asked.Acknowledged(m.queue(t.TopicID, p.Partition), checkCode(p.ErrorCode))
 				}
 			}
 		case *kmsg.ShareFetchResponse:
-			judge(resp.ErrorCode)
+			checkCode(resp.ErrorCode)
 			for _, t := range resp.Topics {
 				for _, p := range t.Partitions {
 					q := m.queue(t.TopicID, p.Partition)
-					asked.Acknowledged(q, judge(p.AcknowledgeErrorCode))
+					asked.Acknowledged(q, checkCode(p.AcknowledgeErrorCode))
 					if s.held = append(s.held, asked.Delivered(q, &p)...); p.ErrorCode != 0 {
 						m.fetchFailed(q, typed(p.ErrorCode))
 					}
@@ -232,7 +232,7 @@ func (m *shareMember) exchange(s *shareSession, queues []*checks.Queue, idle boo
 			}
 		}
 	})
-	return err == nil && sound
+	return err == nil && succeeded
 }
 
 // fetchFailed handles the errors of a partition that Java's share consumer survives.

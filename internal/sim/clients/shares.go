@@ -64,7 +64,7 @@ func (l *ShareLoad) prepare(c *Client) {
 	w := l.w
 	w.NewClient(func(c *Client) {
 		for c.Sleep(c.Between(0, w.Workload.Chaos/2)); ; c.Sleep(100 * ms) {
-			code, err := c.CreateWith(checks.LetterTopic, 1, w.Workload.Replication, []string{config.DeadLetterEnable, "true"})
+			code, err := c.CreateWith(checks.DeadLetterTopic, 1, w.Workload.Replication, []string{config.DeadLetterEnable, "true"})
 			if err == nil && (code == nil || code == kerr.TopicAlreadyExists) {
 				return
 			}
@@ -73,7 +73,7 @@ func (l *ShareLoad) prepare(c *Client) {
 	c.configureGroup(checks.ShareGroup, [][2]string{
 		{config.ShareOffsetReset, "earliest"}, {config.ShareIsolation, "read_committed"}, {config.ShareDeliveryLimit, fmt.Sprint(l.Limit)},
 		{config.ShareMaxLocks, engine.Pick(c.Rand, "100", "2000")}, {config.ShareRedeliveryDelay, engine.Pick(c.Rand, "0", "0", "100")},
-		{config.DeadLetterTopic, checks.LetterTopic}, {config.DeadLetterCopy, engine.Pick(c.Rand, "true", "false")},
+		{config.DeadLetterTopic, checks.DeadLetterTopic}, {config.DeadLetterCopy, engine.Pick(c.Rand, "true", "false")},
 	})
 	for _, name := range l.topics {
 		for ; l.ids[name] == [16]byte{}; c.Sleep(20 * ms) {

@@ -66,8 +66,8 @@ func (l *StreamsLoad) start(name string) *streamsThread {
 func (l *StreamsLoad) Finish() {
 	w, within := l.w, l.w.Bound(3*checks.WritableWithin)
 	rest := func(quiet time.Duration) {
-		if !w.Run(within, func() bool { return w.Clock.Now().Sub(l.Changed) > quiet && l.Unrest() == "" }) {
-			w.Fail("the streams group is not at rest %v after healing: %s: %s", within, l.Unrest(), w.Describe())
+		if !w.Run(within, func() bool { return w.Clock.Now().Sub(l.Changed) > quiet && l.WhyUnstable() == "" }) {
+			w.Fail("the streams group is not at rest %v after healing: %s: %s", within, l.WhyUnstable(), w.Describe())
 		}
 	}
 	rest(checks.StreamsSession)

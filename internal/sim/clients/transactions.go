@@ -158,13 +158,13 @@ func (p *txnProducer) transaction() (goesOn bool) {
 }
 
 // fill writes the tag of a transaction to some partitions, and mostly as an offset.
-func (p *txnProducer) fill(t *checks.Transaction) verdict {
+func (p *txnProducer) fill(t *checks.Transaction) responseClass {
 	routes := make([]*txnRoute, 1+p.Rand.IntN(len(p.routes)))
 	for i, at := range p.Rand.Perm(len(p.routes))[:len(routes)] {
 		routes[i] = p.routes[at]
 	}
 	if !p.version2 {
-		if v := p.persist(func() verdict { return p.addPartitions(routes) }); v != accepted {
+		if v := p.persist(func() responseClass { return p.addPartitions(routes) }); v != accepted {
 			return v
 		}
 	}

@@ -12,18 +12,18 @@ import (
 // This file has the requests of transactional producers, and their handling of the answers.
 
 // responseClass is a producer's interpretation of a response.
-type verdict int
+type responseClass int
 
 const (
-	accepted   verdict = iota
-	unanswered         // the outcome is unknown
-	retriable          // the request is to be sent again
-	abortable          // the transaction must be aborted
-	fenced             // the producer must end
+	accepted   responseClass = iota
+	unanswered               // the outcome is unknown
+	retriable                // the request is to be sent again
+	abortable                // the transaction must be aborted
+	fenced                   // the producer must end
 )
 
 // classify interprets a response as Kafka's producers do.
-func (p *txnProducer) judge(what string, code int16, err error) verdict {
+func (p *txnProducer) classify(what string, code int16, err error) responseClass {
 	k := typed(code)
 	switch {
 	case err != nil:
@@ -52,7 +52,7 @@ func (p *txnProducer) judge(what string, code int16, err error) verdict {
 }
 
 // persist repeats a request until it gets a response that is not retriable.
-func (p *txnProducer) persist(ask func() verdict) verdict {
+func (p *txnProducer) persist(ask func() responseClass) responseClass {
 	for {
 		if v := ask(); v != unanswered && v != retriable {
 			return v
@@ -110,7 +110,7 @@ func (c *Client) connectCoordinator(kind int8, key string) (found *Conn) {
 func (p *txnProducer) ask(
 	c *coordinatorConn, what string, req kmsg.Request, code func(kmsg.Response) int16,
 	heard func(kmsg.Response, *kerr.Error),
-) (kmsg.Response, verdict) {
+) (kmsg.Response, responseClass) {
 	if c.Conn == nil || c.broken {
 		if c.Conn = p.connectCoordinator(c.kind, c.key); c.Conn == nil {
 			return nil, retriable
@@ -123,9 +123,9 @@ func (p *txnProducer) ask(
 	})
 	if err != nil {
 		c.hangUp()
-		return nil, p.judge(what, 0, err)
+		return nil, p.classify(what, 0, err)
 	}
-	v := p.judge(what, code(resp), nil)
+	v := p.classify(what, code(resp), nil)
 	if k := typed(code(resp)); k == kerr.NotCoordinator || k == kerr.CoordinatorNotAvailable {
 		c.hangUp()
 	}
@@ -133,10 +133,10 @@ func (p *txnProducer) ask(
 }
 
 // initialize gets an identity, which fences all producers before.
-func (p *txnProducer) initialize() verdict {
+func (p *txnProducer) initialize() responseClass {
 	raises := p.raises
 	p.raises = false
-	return p.persist(func() verdict {
+	return p.persist(func() responseClass {
 		req := kmsg.NewPtrInitProducerIDRequest()
 		req.SetVersion(4)
 		req.TransactionalID, req.TransactionTimeoutMillis = &p.id.Name, int32(p.timeout/time.Millisecond)
@@ -173,7 +173,7 @@ func (p *txnProducer) become(x checks.Identity) {
 }
 
 // addPartitions adds partitions to the transaction, as producers do with version 1.
-func (p *txnProducer) addPartitions(routes []*txnRoute) verdict {
+func (p *txnProducer) addPartitions(routes []*txnRoute) responseClass {
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
 	req.SetVersion(3)
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch = p.id.Name, p.identity.ID, p.identity.Epoch
@@ -190,18 +190,18 @@ func (p *txnProducer) addPartitions(routes []*txnRoute) verdict {
 }
 
 // commitOffset writes the tag of a transaction as an offset of the group.
-func (p *txnProducer) commitOffset(t *checks.Transaction) verdict {
+func (p *txnProducer) commitOffset(t *checks.Transaction) responseClass {
 	if !p.version2 {
 		if v := p.persist(p.addOffsets); v != accepted {
 			return v
 		}
 	}
-	v := p.persist(func() verdict { return p.tryOffset(t) })
+	v := p.persist(func() responseClass { return p.tryOffset(t) })
 	t.Offset = t.Offset || v == accepted
 	return v
 }
 
-func (p *txnProducer) addOffsets() verdict {
+func (p *txnProducer) addOffsets() responseClass {
 	req := kmsg.NewPtrAddOffsetsToTxnRequest()
 	req.SetVersion(3)
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Group = p.id.Name, p.identity.ID, p.identity.Epoch, p.id.Group
@@ -209,7 +209,7 @@ func (p *txnProducer) addOffsets() verdict {
 	return v
 }
 
-func (p *txnProducer) tryOffset(t *checks.Transaction) verdict {
+func (p *txnProducer) tryOffset(t *checks.Transaction) responseClass {
 	req := kmsg.NewPtrTxnOffsetCommitRequest()
 	if req.SetVersion(3); p.version2 {
 		req.SetVersion(5)
@@ -230,7 +230,7 @@ func (p *txnProducer) tryOffset(t *checks.Transaction) verdict {
 // checkOffset fetches the offset of the group, which tells how earlier transactions have ended. If
 // the producer has just been initialized, none of them may still be on its way.
 func (p *txnProducer) checkOffset(initialized bool) {
-	p.persist(func() verdict {
+	p.persist(func() responseClass {
 		req := kmsg.NewPtrOffsetFetchRequest()
 		req.SetVersion(7)
 		req.Group, req.RequireStable = p.id.Group, true
@@ -256,7 +256,7 @@ func (p *txnProducer) checkOffset(initialized bool) {
 }
 
 // askEnd asks for the end of a transaction.
-func (p *txnProducer) askEnd(t *checks.Transaction, commit bool) verdict {
+func (p *txnProducer) askEnd(t *checks.Transaction, commit bool) responseClass {
 	req := kmsg.NewPtrEndTxnRequest()
 	if req.SetVersion(3); p.version2 {
 		req.SetVersion(5)
@@ -272,7 +272,7 @@ func (p *txnProducer) askEnd(t *checks.Transaction, commit bool) verdict {
 }
 
 // write has a few batches of a transaction stored in a partition, in order.
-func (p *txnProducer) write(t *checks.Transaction, r *txnRoute) verdict {
+func (p *txnProducer) write(t *checks.Transaction, r *txnRoute) responseClass {
 	var batches []*checks.TaggedBatch
 	for n := 1 + p.Rand.IntN(3); n > 0; n-- {
 		count := int32(1 + p.Rand.IntN(3))
@@ -289,7 +289,7 @@ func (p *txnProducer) write(t *checks.Transaction, r *txnRoute) verdict {
 			}
 		}
 		first := batches[0]
-		var v verdict
+		var v responseClass
 		batches, v = p.send(r, batches)
 		switch {
 		case v == abortable || v == fenced:
@@ -325,7 +325,7 @@ func (c *Client) connectLeader(part *checks.Partition) (k *Conn) {
 
 // send sends batches without waiting for the answers in between. It returns those that are still to
 // be stored, and the class of the response to the first of them.
-func (p *txnProducer) send(r *txnRoute, batches []*checks.TaggedBatch) (left []*checks.TaggedBatch, v verdict) {
+func (p *txnProducer) send(r *txnRoute, batches []*checks.TaggedBatch) (left []*checks.TaggedBatch, v responseClass) {
 	n := len(batches)
 	if !p.version2 && !r.known {
 		n = 1 // a server accepts any sequence number from a producer that it does not know
@@ -343,7 +343,7 @@ func (p *txnProducer) send(r *txnRoute, batches []*checks.TaggedBatch) (left []*
 		if a.err == nil {
 			code = produced(a.resp).ErrorCode
 		}
-		if v = p.judge("Produce", code, a.err); v == accepted {
+		if v = p.classify("Produce", code, a.err); v == accepted {
 			r.known, batches = true, batches[1:]
 		}
 	}

@@ -242,7 +242,7 @@ func (w *Cluster) Heal() {
 			n.SyncFault = nil
 		}
 		n.FS.SetCapacity(0)
-		if n.Ruined {
+		if n.Unrecoverable {
 			continue
 		}
 		if n.Process != nil {
@@ -289,20 +289,20 @@ func (w *Cluster) BitsFlipped() bool {
 }
 
 // AnyUnrecoverable reports whether any member has stopped permanently because of disk corruption.
-func (w *Cluster) AnyRuined() bool {
-	return slices.ContainsFunc(w.Members, func(n *Node) bool { return n.Ruined })
+func (w *Cluster) AnyUnrecoverable() bool {
+	return slices.ContainsFunc(w.Members, func(n *Node) bool { return n.Unrecoverable })
 }
 
 // IntactNode returns the first member that disk corruption has not stopped.
 func (w *Cluster) IntactNode() *Node {
-	return w.Members[slices.IndexFunc(w.Members, func(n *Node) bool { return !n.Ruined })]
+	return w.Members[slices.IndexFunc(w.Members, func(n *Node) bool { return !n.Unrecoverable })]
 }
 
 // Describe returns the state of all nodes and their replicas, for the report of a violation.
 func (w *Cluster) Describe() string {
 	var b strings.Builder
 	for _, n := range w.Nodes {
-		if n.Ruined {
+		if n.Unrecoverable {
 			fmt.Fprintf(&b, " node %d is ruined;", n.ID)
 			continue
 		}

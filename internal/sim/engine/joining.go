@@ -123,7 +123,7 @@ func (n *Node) Wipe() (old *vfs.Mem) {
 	old = n.FS
 	old.SetCapacity(0)
 	n.newDisk()
-	n.Ruined, n.Full, n.SyncFault, n.remounted = false, false, nil, false
+	n.Unrecoverable, n.Full, n.SyncFault, n.remounted = false, false, nil, false
 	n.w.Log("node %d: its disk is emptied", n.ID)
 	return old
 }

@@ -34,16 +34,16 @@ type Node struct {
 	rate    float64
 	skew    time.Duration
 	// SyncFault is an injected failure of a sync. The process must stop when it happens.
-	SyncFault   *vfs.Injected
-	Full        bool // its disk has little free space, or none
-	FlippedBits int  // bits that have changed on its disk
-	Ruined      bool // it has stopped because of disk corruption, and stays down
-	Standing    Standing
-	Leaving     bool // its replicas are being moved away
-	Off         bool // its operator has stopped it, and it stays down
-	disks       int  // how many it has had
-	remounted   bool // it has run with another disk in between, so the cluster may refuse this one
-	Refused     int  // how often the cluster has refused it
+	SyncFault     *vfs.Injected
+	Full          bool // its disk has little free space, or none
+	FlippedBits   int  // bits that have changed on its disk
+	Unrecoverable bool // it has stopped because of disk corruption, and stays down
+	Standing      Standing
+	Leaving       bool // its replicas are being moved away
+	Off           bool // its operator has stopped it, and it stays down
+	disks         int  // how many it has had
+	remounted     bool // it has run with another disk in between, so the cluster may refuse this one
+	Refused       int  // how often the cluster has refused it
 }
 
 // Standing is a node's membership state.
@@ -177,7 +177,7 @@ func (n *Node) Up() bool { return n.Process != nil && !n.Process.Dead }
 // operations, and keep decides which writes survive on the disk.
 func (n *Node) Boot(cut int, keep vfs.PowerCut) {
 	w := n.w
-	if n.Ruined || n.Off || n.Standing == Discarded {
+	if n.Unrecoverable || n.Off || n.Standing == Discarded {
 		return
 	}
 	n.boots++
@@ -194,7 +194,7 @@ func (n *Node) Boot(cut int, keep vfs.PowerCut) {
 		case isRefusal(err):
 			n.isRefused(err)
 		case (err != nil || p.fatal != nil) && n.FlippedBits > 0 && !n.syncFired() && !n.Full:
-			n.ruin(errors.Join(err, p.fatal))
+			n.markUnrecoverable(errors.Join(err, p.fatal))
 		case p.fatal != nil || err != nil && (n.syncFired() || n.Full):
 			w.Log("node %d refuses to start: %v %v", n.ID, err, p.fatal)
 			n.exit(w.between(50*time.Millisecond, time.Second))
@@ -244,7 +244,7 @@ func (p *Process) endIfFatal() {
 		return
 	}
 	if p.Node.FlippedBits > 0 && !p.Node.syncFired() {
-		p.Node.ruin(p.fatal)
+		p.Node.markUnrecoverable(p.fatal)
 		return
 	}
 	if !p.Node.syncFired() {
@@ -257,10 +257,10 @@ func (p *Process) endIfFatal() {
 
 // markUnrecoverable stops a node permanently, because it has found disk corruption that it can't
 // repair.
-func (n *Node) ruin(why error) {
+func (n *Node) markUnrecoverable(why error) {
 	n.w.Log("node %d stops: its disk is damaged: %v", n.ID, why)
 	n.w.Counts["nodes stopped by damage"]++
-	n.Ruined = true
+	n.Unrecoverable = true
 	n.endProcess()
 	n.FS.Kill()
 }

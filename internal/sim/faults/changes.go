@@ -77,7 +77,7 @@ func (w *Nemesis) damagedMember() *engine.Node {
 // mayHoldReplicas returns the nodes that may be given replicas.
 func (w *Nemesis) mayHoldReplicas() (out []*engine.Node) {
 	for _, n := range w.Members {
-		if !n.Leaving && !n.Ruined {
+		if !n.Leaving && !n.Unrecoverable {
 			out = append(out, n)
 		}
 	}

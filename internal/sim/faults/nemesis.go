@@ -457,7 +457,7 @@ func flipBits(w *Nemesis, r *rand.Rand) bool {
 	}
 	n := w.Nodes[w.Seed%uint64(len(w.Founders))]
 	files := n.LogFiles()
-	if n.Ruined || n.Standing != engine.Member || w.leaving() || len(files) == 0 {
+	if n.Unrecoverable || n.Standing != engine.Member || w.leaving() || len(files) == 0 {
 		return false
 	}
 	for range 1 + r.IntN(3) {

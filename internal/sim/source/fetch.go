@@ -78,16 +78,16 @@ func (c *conn) read(w *wanted, req *kmsg.FetchRequest) kmsg.FetchResponseTopicPa
 			out.AbortedTransactions = append(out.AbortedTransactions, kmsg.FetchResponseTopicPartitionAbortedTransaction{ProducerID: x.Producer, FirstOffset: x.First})
 		}
 	}
-	room := min(int(req.MaxBytes), 1+c.rand.IntN(16<<10)) // The last batch is cut, unless it is the first.
+	budget := min(int(req.MaxBytes), 1+c.rand.IntN(16<<10)) // The last batch is cut, unless it is the first.
 	if p.FullAnswers {
-		room = int(req.MaxBytes)
+		budget = int(req.MaxBytes)
 	}
 	for _, b := range p.Batches {
-		if room > 0 && !p.Withheld && (out.RecordBatches != nil || header(b).LastOffset() >= w.FetchOffset) { // Kafka seeks once.
+		if budget > 0 && !p.Withheld && (out.RecordBatches != nil || header(b).LastOffset() >= w.FetchOffset) { // Kafka seeks once.
 			if out.RecordBatches != nil {
-				b = b[:min(room, len(b))]
+				b = b[:min(budget, len(b))]
 			}
-			out.RecordBatches, room = append(out.RecordBatches, b...), room-len(b)
+			out.RecordBatches, budget = append(out.RecordBatches, b...), budget-len(b)
 		}
 	}
 	if b := out.RecordBatches; b != nil && c.troubled("damaged batches") {

@@ -12,7 +12,7 @@ type Shape struct {
 	Name string
 	// Valid is true if Apache Kafka accepts it with the default topic configuration, and consumers
 	// then read the records as they were sent.
-	Sound bool
+	Valid bool
 	// Refused is true if Kafka refuses it. If neither is true, brokers are free to decide.
 	Refused bool
 	build   func(c Content) []byte
@@ -26,14 +26,14 @@ func (s Shape) Batch(c Content) []byte { return s.build(c) }
 func Shapes() []Shape { return shapes }
 
 // Valid returns the shapes that a broker must accept, and return with the same records.
-func Sound() []Shape { return soundShapes }
+func Valid() []Shape { return validShapes }
 
 // Refused returns the shapes that a broker must refuse.
 func Refused() []Shape { return refusedShapes }
 
 var (
 	shapes        = list()
-	soundShapes   = those(func(s Shape) bool { return s.Sound })
+	validShapes   = those(func(s Shape) bool { return s.Valid })
 	refusedShapes = those(func(s Shape) bool { return s.Refused })
 )
 
@@ -86,8 +86,8 @@ func idempotent(id int64, epoch int16, sequence int32) func(h *header) {
 }
 
 func list() (all []Shape) {
-	add := func(f fate, name string, build func(Content) []byte) {
-		all = append(all, Shape{name, f == sound, f == refused, build})
+	add := func(f expectation, name string, build func(Content) []byte) {
+		all = append(all, Shape{name, f == valid, f == refused, build})
 	}
 	clients(add)
 	codecForms(add)
@@ -99,15 +99,15 @@ func list() (all []Shape) {
 }
 
 // expectation says whether Apache Kafka accepts or rejects a shape.
-type fate int
+type expectation int
 
 const (
-	odd fate = iota // neither of the others
-	sound
+	odd expectation = iota // neither of the others
+	valid
 	refused
 )
 
-type adder func(f fate, name string, build func(Content) []byte)
+type adder func(f expectation, name string, build func(Content) []byte)
 
 // clients adds the batches of widely used clients, with their default configuration and with each
 // codec.
@@ -116,40 +116,40 @@ func clients(add adder) {
 	lz4Rdkafka := lz4Of(lz4.BlockSizeOption(lz4.Block4Mb), lz4.BlockChecksumOption(false))
 	epoch := func(e int32) func(h *header) { return func(h *header) { h.leaderEpoch = e } }
 	untimed := func(h *header) { h.largest = -1 }
-	add(sound, "Java", under(func(*header) {}))
-	add(sound, "Java, gzip", packed(gzipped, gzipOf))
-	add(sound, "Java, snappy", packed(snappied, xerial(32<<10)))
-	add(sound, "Java, lz4", packed(lz4ed, lz4Java))
-	add(sound, "Java, zstd", packed(zstded, zstdOf(21, false)))
-	add(sound, "librdkafka", under(epoch(0)))
-	add(sound, "librdkafka, snappy", packed(snappied, snappyOf, epoch(0)))
-	add(sound, "librdkafka, lz4", packed(lz4ed, lz4Rdkafka, epoch(0)))
-	add(sound, "librdkafka, zstd", packed(zstded, zstdSized, epoch(0)))
-	add(sound, "sarama before 1.45.1", under(untimed))
-	add(sound, "sarama before 1.45.1, gzip", packed(gzipped, gzipOf, untimed))
-	add(sound, "sarama before 1.45.1, snappy", packed(snappied, xerial(32<<10), untimed))
-	add(sound, "sarama before 1.45.1, lz4", packed(lz4ed, lz4Of(lz4.BlockSizeOption(lz4.Block4Mb), lz4.ChecksumOption(true)), untimed))
-	add(sound, "sarama before 1.45.1, zstd", packed(zstded, zstdOf(23, true), untimed))
-	add(sound, "kafka-go, snappy", packed(snappied, xerial(64<<10), epoch(-1)))
+	add(valid, "Java", under(func(*header) {}))
+	add(valid, "Java, gzip", packed(gzipped, gzipOf))
+	add(valid, "Java, snappy", packed(snappied, xerial(32<<10)))
+	add(valid, "Java, lz4", packed(lz4ed, lz4Java))
+	add(valid, "Java, zstd", packed(zstded, zstdOf(21, false)))
+	add(valid, "librdkafka", under(epoch(0)))
+	add(valid, "librdkafka, snappy", packed(snappied, snappyOf, epoch(0)))
+	add(valid, "librdkafka, lz4", packed(lz4ed, lz4Rdkafka, epoch(0)))
+	add(valid, "librdkafka, zstd", packed(zstded, zstdSized, epoch(0)))
+	add(valid, "sarama before 1.45.1", under(untimed))
+	add(valid, "sarama before 1.45.1, gzip", packed(gzipped, gzipOf, untimed))
+	add(valid, "sarama before 1.45.1, snappy", packed(snappied, xerial(32<<10), untimed))
+	add(valid, "sarama before 1.45.1, lz4", packed(lz4ed, lz4Of(lz4.BlockSizeOption(lz4.Block4Mb), lz4.ChecksumOption(true)), untimed))
+	add(valid, "sarama before 1.45.1, zstd", packed(zstded, zstdOf(23, true), untimed))
+	add(valid, "kafka-go, snappy", packed(snappied, xerial(64<<10), epoch(-1)))
 }
 
 // codecForms adds unusual streams that the formats of the codecs allow.
 func codecForms(add adder) {
-	add(sound, "gzip with a name", packed(gzipped, gzipNamed))
-	add(sound, "gzip in two members", packed(gzipped, halves(gzipOf)))
-	add(sound, "snappy in small blocks", packed(snappied, xerial(7)))
-	add(sound, "snappy in two streams", packed(snappied, halves(xerial(32<<10))))
-	add(sound, "lz4 with all checksums", packed(lz4ed, lz4Of(lz4.BlockChecksumOption(true), lz4.ChecksumOption(true))))
-	add(sound, "lz4 with its size", packed(lz4ed, lz4Sized))
+	add(valid, "gzip with a name", packed(gzipped, gzipNamed))
+	add(valid, "gzip in two members", packed(gzipped, halves(gzipOf)))
+	add(valid, "snappy in small blocks", packed(snappied, xerial(7)))
+	add(valid, "snappy in two streams", packed(snappied, halves(xerial(32<<10))))
+	add(valid, "lz4 with all checksums", packed(lz4ed, lz4Of(lz4.BlockChecksumOption(true), lz4.ChecksumOption(true))))
+	add(valid, "lz4 with its size", packed(lz4ed, lz4Sized))
 	add(refused, "lz4 of linked blocks", packed(lz4ed, lz4Linked))
 	add(refused, "lz4 in two frames", packed(lz4ed, halves(lz4Of())))
 	add(refused, "lz4 legacy", packed(lz4ed, lz4Of(lz4.LegacyOption(true))))
-	add(sound, "zstd without a checksum", packed(zstded, zstdOf(20, false)))
-	add(sound, "zstd, a window of 64 MiB", packed(zstded, zstdWide(26)))
-	add(sound, "zstd, a window of 128 MiB", packed(zstded, zstdWide(27)))
+	add(valid, "zstd without a checksum", packed(zstded, zstdOf(20, false)))
+	add(valid, "zstd, a window of 64 MiB", packed(zstded, zstdWide(26)))
+	add(valid, "zstd, a window of 128 MiB", packed(zstded, zstdWide(27)))
 	add(refused, "zstd, a window of 256 MiB", packed(zstded, zstdWide(28)))
-	add(sound, "zstd in two frames", packed(zstded, halves(zstdOf(20, true))))
-	add(sound, "zstd with a frame to skip", packed(zstded, followed(zstdOf(20, true), 0x50, 0x2a, 0x4d, 0x18, 1, 0, 0, 0, 7)))
+	add(valid, "zstd in two frames", packed(zstded, halves(zstdOf(20, true))))
+	add(valid, "zstd with a frame to skip", packed(zstded, followed(zstdOf(20, true), 0x50, 0x2a, 0x4d, 0x18, 1, 0, 0, 0, 7)))
 }
 
 // brokenStreams adds batches whose bytes do not match their codec.
@@ -178,22 +178,22 @@ var nonsense = bytes.Repeat([]byte("these are no records. "), 3)
 // oddHeaders adds headers that contradict the records.
 func oddHeaders(add adder) {
 	for _, c := range []struct {
-		fate   fate
-		name   string
-		change func(h *header)
+		outcome expectation
+		name    string
+		change  func(h *header)
 	}{
 		{refused, "base offset 5", func(h *header) { h.base = 5 }},
 		{refused, "base offset -1", func(h *header) { h.base = -1 }},
-		{sound, "leader epoch 77", func(h *header) { h.leaderEpoch = 77 }},
-		{sound, "largest time below the records'", func(h *header) { h.largest -= 500 }},
-		{sound, "largest time in the year 58933", func(h *header) { h.largest = 1797600000000000 }},
-		{sound, "first and largest time swapped", func(h *header) { h.largest = h.first }},
+		{valid, "leader epoch 77", func(h *header) { h.leaderEpoch = 77 }},
+		{valid, "largest time below the records'", func(h *header) { h.largest -= 500 }},
+		{valid, "largest time in the year 58933", func(h *header) { h.largest = 1797600000000000 }},
+		{valid, "first and largest time swapped", func(h *header) { h.largest = h.first }},
 		{odd, "first time -1", func(h *header) { h.first = -1 }},
 		{odd, "first time far below 0", func(h *header) { h.first = math.MinInt64 / 2 }},
 		{odd, "append time, as only a broker may set it", func(h *header) { h.attributes |= 8 }},
 		{odd, "delete horizon, as only a broker may set it", func(h *header) { h.attributes |= 0x40 }},
-		{sound, "an unused attribute, 0x80", func(h *header) { h.attributes |= 0x80 }},
-		{sound, "an unused attribute, 0x4000", func(h *header) { h.attributes |= 0x4000 }},
+		{valid, "an unused attribute, 0x80", func(h *header) { h.attributes |= 0x80 }},
+		{valid, "an unused attribute, 0x4000", func(h *header) { h.attributes |= 0x4000 }},
 		{refused, "a control batch", func(h *header) { h.attributes |= 0x20 }},
 		{refused, "transactional without a producer", func(h *header) { h.attributes |= 0x10 }},
 		{refused, "a record too few", func(h *header) { h.count++; h.last++ }},
@@ -208,23 +208,23 @@ func oddHeaders(add adder) {
 		{odd, "an epoch and a sequence without a producer", idempotent(-1, 0, 0)},
 		{odd, "a producer below -1", idempotent(-7, 0, 0)},
 	} {
-		add(c.fate, c.name, under(c.change))
-		add(c.fate, c.name+", gzip", packed(gzipped, gzipOf, func(h *header) { h.attributes |= gzipped }, c.change))
+		add(c.outcome, c.name, under(c.change))
+		add(c.outcome, c.name+", gzip", packed(gzipped, gzipOf, func(h *header) { h.attributes |= gzipped }, c.change))
 	}
 }
 
 // oddRecords adds records that contradict their batch or the format.
 func oddRecords(add adder) {
 	for _, c := range []struct {
-		fate   fate
-		name   string
-		change func(i int, l *encodedRecord)
+		outcome expectation
+		name    string
+		change  func(i int, l *encodedRecord)
 	}{
 		{odd, "all offsets 0", func(_ int, l *encodedRecord) { l.offset = 0 }},
 		{odd, "offsets from 1", func(_ int, l *encodedRecord) { l.offset++ }},
 		{odd, "offsets backwards", func(_ int, l *encodedRecord) { l.offset = -l.offset }},
 		{odd, "offsets with gaps", func(_ int, l *encodedRecord) { l.offset *= 3 }},
-		{sound, "record attributes", func(_ int, l *encodedRecord) { l.attributes = 0x5a }},
+		{valid, "record attributes", func(_ int, l *encodedRecord) { l.attributes = 0x5a }},
 		{odd, "no keys", func(_ int, l *encodedRecord) { l.key = nil }},
 		{refused, "a record of the year 58933", func(i int, l *encodedRecord) { l.time += int64(1-min(i, 1)) * 1797600000000000 }},
 		{refused, "a record two hours ahead", func(i int, l *encodedRecord) { l.time += int64(1-min(i, 1)) * 7200_000 }},
@@ -235,8 +235,8 @@ func oddRecords(add adder) {
 		}},
 		{refused, "headers -1", func(_ int, l *encodedRecord) { l.claimed = -1 }},
 	} {
-		add(c.fate, c.name, inside(0, raw, c.change))
-		add(c.fate, c.name+", gzip", inside(gzipped, gzipOf, c.change))
+		add(c.outcome, c.name, inside(0, raw, c.change))
+		add(c.outcome, c.name+", gzip", inside(gzipped, gzipOf, c.change))
 	}
 	// timed changes the timestamp of every second record.
 	timed := func(ms int64, build func(Content) []byte) func(Content) []byte {

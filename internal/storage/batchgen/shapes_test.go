@@ -35,7 +35,7 @@ func TestSoundShapesHoldTheirContent(t *testing.T) {
 			if !bytes.Equal(b, s.Batch(c)) {
 				t.Errorf("%s of %d records: two batches differ", s.Name, n)
 			}
-			if !s.Sound {
+			if !s.Valid {
 				continue
 			}
 			i := 0
@@ -55,7 +55,7 @@ func TestSoundShapesHoldTheirContent(t *testing.T) {
 			}
 		}
 	}
-	if len(Sound()) < 30 || len(Refused()) < 60 {
-		t.Errorf("%d sound shapes, %d refused ones", len(Sound()), len(Refused()))
+	if len(Valid()) < 30 || len(Refused()) < 60 {
+		t.Errorf("%d sound shapes, %d refused ones", len(Valid()), len(Refused()))
 	}
 }

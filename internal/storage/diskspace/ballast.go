@@ -54,7 +54,7 @@ func held(fsys vfs.FS, name string) int64 {
 // FreeBallastIfLow deletes the ballast of a node that is about to start, if the disk has less free
 // space than the ballast takes. A start writes a new file of the write-ahead log, so without this a
 // node that has stopped on a full disk could not start again.
-func MakeRoom(fsys vfs.FS, dir string, log *slog.Logger) {
+func FreeBallastIfLow(fsys vfs.FS, dir string, log *slog.Logger) {
 	if free, err := fsys.FreeSpace(dir); err == nil && free < uint64(held(fsys, filepath.Join(dir, ballastName))) {
 		UseBallast(fsys, dir, log)
 	}

@@ -73,7 +73,7 @@ func TestAStartUsesTheBallastOnAFullDisk(t *testing.T) {
 	newBallast(disk, clock.System{}, "/d", 1<<20, quiet).refill(t.Context(), 1<<40, Reserve)
 	for _, c := range []struct{ free, used int64 }{{2 << 20, 1 << 20}, {4096, 0}} {
 		disk.SetCapacity(disk.Used() + c.free)
-		if MakeRoom(disk, "/d", quiet); disk.Used() != c.used {
+		if FreeBallastIfLow(disk, "/d", quiet); disk.Used() != c.used {
 			t.Errorf("with %d bytes free the ballast takes %d, want %d", c.free, disk.Used(), c.used)
 		}
 	}
@@ -91,7 +91,7 @@ func TestCopiesLeaveTheReserve(t *testing.T) {
 		canWait bool
 		fits    bool
 	}{{60, false, true}, {61, false, false}, {50, true, true}, {51, true, false}} {
-		if err := g.Room(x.mib<<20, x.canWait); (err == nil) != x.fits || err != nil && !errors.Is(err, syscall.ENOSPC) {
+		if err := g.CheckCapacity(x.mib<<20, x.canWait); (err == nil) != x.fits || err != nil && !errors.Is(err, syscall.ENOSPC) {
 			t.Errorf("%+v: %v", x, err)
 		}
 	}

@@ -85,7 +85,7 @@ func (g *Guard) Takes(internal bool) error {
 // CheckCapacity returns an error that matches syscall.ENOSPC if writing this many bytes would use
 // up the reserve. Background copies and fetches call it. Compaction sets canWait, which leaves a
 // quarter more free: otherwise the next writes of clients would be refused.
-func (g *Guard) Room(bytes int64, canWait bool) error {
+func (g *Guard) CheckCapacity(bytes int64, canWait bool) error {
 	keep := g.reserve
 	if canWait {
 		keep += keep / 4

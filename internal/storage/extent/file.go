@@ -25,13 +25,13 @@ const (
 )
 
 // Location is where an entry's data is stored. The zero value means that it is not in an extent.
-type Place struct {
+type Location struct {
 	File *File
 	Off  int64 // in bytes
 }
 
 // Cached says whether the data has gone through the page cache.
-func (p Place) Cached() bool { return p.File == nil || p.Off >= p.File.direct.Load() }
+func (p Location) Cached() bool { return p.File == nil || p.Off >= p.File.direct.Load() }
 
 // File is an extent. Its methods are safe for concurrent use, except that only the log's writer
 // calls Size, Stage, Write, End and Cut.
@@ -79,12 +79,12 @@ func (f *File) Stage(data []byte) (off int64) {
 func (f *File) Staged() bool { return len(f.staged) > 0 }
 
 // WriteMode selects how data is written to the disk.
-type Way uint8
+type WriteMode uint8
 
 // The write modes.
 const (
-	Buffered Way = iota // through the page cache
-	Early               // the same, and the kernel begins to write at once
+	Buffered WriteMode = iota // through the page cache
+	Early                     // the same, and the kernel begins to write at once
 	// Direct is vfs.WriteDirect. The last page is written again, as the kernel would do, and zeros
 	// fill the new last page.
 	Direct
@@ -92,7 +92,7 @@ const (
 
 // Write appends the staged data (rule 1), and returns its size in bytes. Nothing is synced. After
 // an error the extent has the entries that it had before, and nothing is staged.
-func (f *File) Write(way Way) (n int64, err error) {
+func (f *File) Write(way WriteMode) (n int64, err error) {
 	f.mu.Lock()
 	from, st := f.size, f.state
 	f.mu.Unlock()
@@ -115,7 +115,7 @@ func (f *File) Write(way Way) (n int64, err error) {
 }
 
 // writeStaged writes the staged data at from, and forgets it.
-func (f *File) writeStaged(way Way, from int64) error {
+func (f *File) writeStaged(way WriteMode, from int64) error {
 	vec, to, write := slices.Concat([][]byte{f.tail}, f.staged), f.next, vfs.File.WriteVecAt
 	tail := lastBytes(vec, int(f.next%vfs.PageBytes))
 	clear(f.staged)

@@ -254,7 +254,7 @@ func (p *Pool) Reuse(name string, sent time.Time) bool {
 		}
 	}
 	info, err := p.cfg.FS.Stat(name)
-	if err != nil || info.Links != 1 || info.Size < p.cfg.LeastReuse || !p.room(info.Size) {
+	if err != nil || info.Links != 1 || info.Size < p.cfg.LeastReuse || !p.hasCapacity(info.Size) {
 		return false
 	}
 	if !sent.IsZero() && !p.evicted(name, info.Size) {
@@ -293,7 +293,7 @@ func (p *Pool) wanted(now time.Time) bool {
 }
 
 // hasCapacity reports whether the pool may keep another old file of size bytes.
-func (p *Pool) room(size int64) bool {
+func (p *Pool) hasCapacity(size int64) bool {
 	p.mu.Lock()
 	for _, f := range p.old {
 		size += f.behind
@@ -317,7 +317,7 @@ func (p *Pool) Tidy() (done bool, err error) {
 	if !waiting {
 		return false, nil
 	}
-	if p.wanted(p.cfg.Clock.Now()) && p.room(0) {
+	if p.wanted(p.cfg.Clock.Now()) && p.hasCapacity(0) {
 		p.cfg.TidyAfter(reuseCheck)
 		return false, nil
 	}

@@ -39,9 +39,9 @@ func TestEveryWayLeavesTheSameBytes(t *testing.T) {
 			}
 		}
 	})
-	for rest, way, size := want, Direct, 5<<20; len(rest) > 0; way, size = min(Way(rng.IntN(5)), Direct), 1+rng.IntN(1<<rng.IntN(19)) {
+	for rest, way, size := want, Direct, 5<<20; len(rest) > 0; way, size = min(WriteMode(rng.IntN(5)), Direct), 1+rng.IntN(1<<rng.IntN(19)) {
 		size = min(size, len(rest))
-		at := Place{f, f.Stage(rest[:size/3])}
+		at := Location{f, f.Stage(rest[:size/3])}
 		f.Stage(rest[size/3 : size])
 		if n, err := f.Write(way); err != nil || n != int64(size) || at.Cached() == (way == Direct) {
 			t.Fatalf("way %d wrote %d of %d bytes, cached %v: %v", way, n, size, at.Cached(), err)

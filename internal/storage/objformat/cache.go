@@ -23,13 +23,13 @@ type Cache struct {
 	cancel context.CancelFunc
 
 	mu        sync.Mutex
-	parts     map[place]*part
+	parts     map[partKey]*part
 	order     list.List // of parts; the front is evicted first
 	bytes     int64
 	downloads clock.Group
 	running   int
-	crowd     *Coming // shared by the readers that found the cache at capacity
-	failure   error   // of the last download that failed
+	backoff   *Pending // shared by the readers that found the cache at capacity
+	failure   error    // of the last download that failed
 	failedAt  time.Time
 }
 
@@ -48,12 +48,12 @@ const (
 	// proofTime is how long a completed download counts as proof that its object exists.
 	proofTime = 10 * time.Second
 	// backoffTime is how long a reader waits after it has found the cache at capacity.
-	crowdPause = 20 * time.Millisecond
+	backoffTime = 20 * time.Millisecond
 )
 
 // request asks for bytes of an object.
 type request struct {
-	place
+	partKey
 	size   int64
 	decode func([]byte) (any, error) // checks them
 	claims bool                      // see claimTime
@@ -62,30 +62,30 @@ type request struct {
 }
 
 // partKey identifies a part by its object and byte position.
-type place struct {
+type partKey struct {
 	folder Folder
 	object Object
 	from   int64
 }
 
 type part struct {
-	place
-	cost   int64
-	at     *list.Element
-	coming *Coming // nil once the download has ended
-	value  any
-	err    error
-	until  time.Time // the end of claimTime or failureTime
-	came   time.Time
+	partKey
+	cost    int64
+	at      *list.Element
+	pending *Pending // nil once the download has ended
+	value   any
+	err     error
+	until   time.Time // the end of claimTime or failureTime
+	came    time.Time
 }
 
 // errCacheFull stops read-ahead.
-var errNoRoom = errors.New("the cache is full")
+var errCacheFull = errors.New("the cache is full")
 
 // NewCache returns a cache with a capacity in bytes. A part that exceeds the capacity can still be
 // read through it.
 func NewCache(s objstore.Store, clk clock.Clock, bytes int64) *Cache {
-	c := &Cache{store: s, clock: clk, most: bytes, parts: map[place]*part{}, downloads: clock.Group{Clock: clk}}
+	c := &Cache{store: s, clock: clk, most: bytes, parts: map[partKey]*part{}, downloads: clock.Group{Clock: clk}}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
@@ -115,12 +115,12 @@ func (c *Cache) Failure(d time.Duration) error {
 func (c *Cache) try(r request) (any, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now, p := c.clock.Now(), c.parts[r.place]
+	now, p := c.clock.Now(), c.parts[r.partKey]
 	switch {
 	case p == nil:
 		return nil, c.download(r, now)
-	case p.coming != nil:
-		return nil, p.coming
+	case p.pending != nil:
+		return nil, p.pending
 	case p.err != nil && now.After(p.until), r.proof && now.Sub(p.came) > proofTime:
 		c.evict(p)
 		return nil, c.download(r, now)
@@ -135,7 +135,7 @@ func (c *Cache) download(r request, now time.Time) error {
 	if err := c.ctx.Err(); err != nil {
 		return err
 	}
-	p := &part{place: r.place, cost: r.size + partOverhead, coming: &Coming{}}
+	p := &part{partKey: r.partKey, cost: r.size + partOverhead, pending: &Pending{}}
 	if !r.claims {
 		p.cost += 3 * r.size // Varints grow when they are decoded.
 	}
@@ -145,16 +145,16 @@ func (c *Cache) download(r request, now time.Time) error {
 	}
 	if c.running >= downloads || !c.shrink(bytes-min(p.cost, c.most/2), now) {
 		if r.ahead {
-			return errNoRoom
+			return errCacheFull
 		}
-		if c.crowd == nil || c.crowd.Ended() {
-			c.crowd = &Coming{}
-			c.clock.AfterFunc(crowdPause, c.crowd.end)
+		if c.backoff == nil || c.backoff.Ended() {
+			c.backoff = &Pending{}
+			c.clock.AfterFunc(backoffTime, c.backoff.end)
 		}
-		return c.crowd
+		return c.backoff
 	}
 	p.at = c.order.PushBack(p)
-	c.parts[p.place], c.bytes, c.running = p, c.bytes+p.cost, c.running+1
+	c.parts[p.partKey], c.bytes, c.running = p, c.bytes+p.cost, c.running+1
 	c.downloads.Go(func() {
 		value, err := get(c.ctx, c.store, r.folder.Key(r.object.Name()), r)
 		c.mu.Lock()
@@ -166,10 +166,10 @@ func (c *Cache) download(r request, now time.Time) error {
 			p.until = now.Add(claimTime)
 		}
 		p.came = c.clock.Now()
-		p.coming.end()
-		p.value, p.err, p.coming, c.running = value, err, nil, c.running-1
+		p.pending.end()
+		p.value, p.err, p.pending, c.running = value, err, nil, c.running-1
 	})
-	return p.coming
+	return p.pending
 }
 
 // shrink evicts parts until at most so many bytes are left. If that is not possible, it evicts
@@ -180,7 +180,7 @@ func (c *Cache) shrink(bytes int64, now time.Time) bool {
 		if e == nil {
 			return false
 		}
-		if p := e.Value.(*part); p.coming == nil && now.After(p.until) {
+		if p := e.Value.(*part); p.pending == nil && now.After(p.until) {
 			victims, left = append(victims, p), left-p.cost
 		}
 	}
@@ -192,7 +192,7 @@ func (c *Cache) shrink(bytes int64, now time.Time) bool {
 
 func (c *Cache) evict(p *part) {
 	c.order.Remove(p.at)
-	delete(c.parts, p.place)
+	delete(c.parts, p.partKey)
 	c.bytes -= p.cost
 }
 
@@ -200,14 +200,14 @@ func (c *Cache) evict(p *part) {
 func (c *Cache) passed(r request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p := c.parts[r.place]; p != nil {
+	if p := c.parts[r.partKey]; p != nil {
 		p.until = time.Time{}
 		c.order.MoveToFront(p.at)
 	}
 }
 
 // Pending is the error of a read that has to wait for a download. The reader retries later.
-type Coming struct {
+type Pending struct {
 	mu      sync.Mutex
 	ended   bool
 	waiters []chan<- struct{}
@@ -217,10 +217,10 @@ type Coming struct {
 const maxWaiters = 256
 
 // Error implements error.
-func (*Coming) Error() string { return "the records are being downloaded from object storage" }
+func (*Pending) Error() string { return "the records are being downloaded from object storage" }
 
 // Ended reports whether the read is worth another try.
-func (c *Coming) Ended() bool {
+func (c *Pending) Ended() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.ended
@@ -228,7 +228,7 @@ func (c *Coming) Ended() bool {
 
 // Notify sends to ch, which must have a buffer, when the wait ends or if it has ended. A waiter may
 // be dropped for later ones, so its wait needs a bound.
-func (c *Coming) Notify(ch chan<- struct{}) {
+func (c *Pending) Notify(ch chan<- struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ended {
@@ -238,7 +238,7 @@ func (c *Coming) Notify(ch chan<- struct{}) {
 	}
 }
 
-func (c *Coming) end() {
+func (c *Pending) end() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, ch := range c.waiters {

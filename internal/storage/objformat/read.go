@@ -51,7 +51,7 @@ func (v View) Read(offset int64, maxBytes int, exact bool) (Batches, error) {
 
 func (v View) chunk(o Object, x *index, i int) request {
 	return request{
-		place: place{v.Folder, o, x.marks[i].Pos}, size: x.marks[i+1].Pos - x.marks[i].Pos, claims: true,
+		partKey: partKey{v.Folder, o, x.marks[i].Pos}, size: x.marks[i+1].Pos - x.marks[i].Pos, claims: true,
 		decode: func(b []byte) (any, error) { return b, x.check(i, b) },
 	}
 }
@@ -86,11 +86,11 @@ func (v View) readAhead(offset int64) {
 		x, err := v.index(o)
 		if err == nil {
 			for i := x.chunkAt(offset); i < x.chunks() && left > 0; i, left = i+1, left-1 {
-				if _, err := v.get(v.chunk(o, x, i)); err == errNoRoom {
+				if _, err := v.get(v.chunk(o, x, i)); err == errCacheFull {
 					return
 				}
 			}
-		} else if err == errNoRoom {
+		} else if err == errCacheFull {
 			return
 		} else {
 			left -= int(o.Bytes >> 20) // roughly its number of chunks

@@ -30,12 +30,12 @@ func (v View) Waiting(ctx context.Context) View {
 func (v View) get(r request) (any, error) {
 	for r.ahead, r.proof = v.ahead, v.proof; ; {
 		value, err := v.Cache.try(r)
-		coming, ok := err.(*Coming)
+		pending, ok := err.(*Pending)
 		if !ok || v.ctx == nil {
 			return value, err
 		}
 		ended := make(chan struct{}, 1)
-		coming.Notify(ended)
+		pending.Notify(ended)
 		again, stop := clock.After(v.Cache.clock, failureTime/2)
 		clock.Select(v.Cache.clock, ended, again, v.ctx.Done())
 		if stop(); v.ctx.Err() != nil {
@@ -45,11 +45,11 @@ func (v View) get(r request) (any, error) {
 }
 
 func (v View) page(o Object) ([]Object, error) {
-	return as[[]Object](v.get(request{place: place{v.Folder, o, 0}, size: o.TailBytes, decode: o.decodeTail}))
+	return as[[]Object](v.get(request{partKey: partKey{v.Folder, o, 0}, size: o.TailBytes, decode: o.decodeTail}))
 }
 
 func (v View) index(o Object) (*index, error) {
-	return as[*index](v.get(request{place: place{v.Folder, o, o.Bytes}, size: o.TailBytes, decode: o.decodeTail}))
+	return as[*index](v.get(request{partKey: partKey{v.Folder, o, o.Bytes}, size: o.TailBytes, decode: o.decodeTail}))
 }
 
 // find returns the first object with records that wanted accepts. wanted sees the entries in order:

@@ -64,7 +64,7 @@ func (m *mount) unanswered(ctx context.Context) error {
 
 // Put implements Store.
 func (m *mount) Put(ctx context.Context, key string, data []byte) error {
-	body := &loan{data: data}
+	body := &borrowedBody{data: data}
 	defer body.Close()
 	size := int64(len(data))
 	return m.run(ctx, func() error { return m.dir.put(key, body, size) })

@@ -117,7 +117,7 @@ func (r *rest) do(ctx context.Context, method, path string, h http.Header, data 
 		return nil, err
 	}
 	if req.Header = h; len(data) > 0 {
-		body := &loan{data: data}
+		body := &borrowedBody{data: data}
 		defer body.Close()
 		req.Body, req.ContentLength = body, int64(len(data))
 	}
@@ -146,12 +146,12 @@ func (r *rest) do(ctx context.Context, method, path string, h http.Header, data 
 // borrowedBody is a request body that stops reading the caller's buffer at Close. The HTTP
 // transport may keep reading after an early response, when the caller is already reusing the
 // buffer.
-type loan struct {
+type borrowedBody struct {
 	mu   sync.Mutex
 	data []byte
 }
 
-func (l *loan) Read(b []byte) (int, error) {
+func (l *borrowedBody) Read(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.data) == 0 {
@@ -162,7 +162,7 @@ func (l *loan) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-func (l *loan) Close() error {
+func (l *borrowedBody) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.data = nil
@@ -180,33 +180,33 @@ func explain(resp *http.Response) error {
 	message, _, _ := strings.Cut(e.Message, "\n")
 	said := strings.TrimSpace(fmt.Sprintf("%d %.60s %.200s", resp.StatusCode, cmp.Or(e.Code, http.StatusText(resp.StatusCode)), message))
 	theirs, noDate := http.ParseTime(resp.Header.Get("Date"))
-	remedy := "check the URL"
+	suggestion := "check the URL"
 	switch status := resp.StatusCode; {
 	case e.Code == "NoSuchKey", e.Code == "BlobNotFound":
 		return ErrMissing
 	case status == http.StatusTooManyRequests, status == http.StatusServiceUnavailable, strings.Contains(e.Code, "Throttl"):
 		return fmt.Errorf("%w (%s)", ErrBusy, said)
 	case status == http.StatusInsufficientStorage, strings.Contains(e.Code, "Quota"):
-		remedy = "the bucket is full: enlarge it"
+		suggestion = "the bucket is full: enlarge it"
 	case status >= 500, status == http.StatusRequestTimeout, e.Code == "RequestTimeout", e.Code == "BadDigest", e.Code == "Md5Mismatch":
 		return fmt.Errorf("the store has failed (%s)", said)
 	case e.Code == "ExpiredToken", e.Code == "InvalidToken":
-		remedy = "renew the credentials and their session token"
+		suggestion = "renew the credentials and their session token"
 	case strings.HasPrefix(e.Code, "KMS."):
-		remedy = "check the KMS key: it must be enabled, and in the bucket's region"
+		suggestion = "check the KMS key: it must be enabled, and in the bucket's region"
 	case status == http.StatusRequestedRangeNotSatisfiable:
-		remedy = "the object is shorter than it was written"
+		suggestion = "the object is shorter than it was written"
 	case status == http.StatusNotFound:
-		remedy = "the bucket does not exist: create it, or check its name"
+		suggestion = "the bucket does not exist: create it, or check its name"
 	case e.Code == "RequestTimeTooSkewed", noDate == nil && time.Since(theirs).Abs() > maxSkew:
-		remedy = "this machine's clock differs from the store's: set it"
+		suggestion = "this machine's clock differs from the store's: set it"
 	case status == http.StatusMovedPermanently, e.Code == "AuthorizationHeaderMalformed":
-		remedy = fmt.Sprintf("the region is wrong: put region=%.40s into the URL", cmp.Or(e.Region, resp.Header.Get("X-Amz-Bucket-Region"), "REGION"))
+		suggestion = fmt.Sprintf("the region is wrong: put region=%.40s into the URL", cmp.Or(e.Region, resp.Header.Get("X-Amz-Bucket-Region"), "REGION"))
 	case status == http.StatusForbidden, status == http.StatusUnauthorized:
-		remedy = "check the credentials, and their permissions to get, put, delete and list below the prefix"
+		suggestion = "check the credentials, and their permissions to get, put, delete and list below the prefix"
 		if e.Code == "AccessDenied" && resp.Request.Method == http.MethodPut {
-			remedy += "; if an S3 bucket's policy requires encryption, put sse=AES256 or sse=aws:kms into the URL"
+			suggestion += "; if an S3 bucket's policy requires encryption, put sse=AES256 or sse=aws:kms into the URL"
 		}
 	}
-	return fmt.Errorf("%w (%s): %s", ErrRefused, said, remedy)
+	return fmt.Errorf("%w (%s): %s", ErrRefused, said, suggestion)
 }

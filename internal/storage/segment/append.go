@@ -26,7 +26,7 @@ import (
 //
 // If the disk is full, some of the batches may have been added: append those from State.End on
 // again. A *files.DamageError says that the directory is lost.
-func (l *Log) Append(batches []byte, at extent.Place, doubtful bool) error {
+func (l *Log) Append(batches []byte, at extent.Location, doubtful bool) error {
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
 	a := appender{log: l, at: at, doubtful: doubtful}
@@ -37,7 +37,7 @@ func (l *Log) Append(batches []byte, at extent.Place, doubtful bool) error {
 // end. The log ends there afterwards, or later. The first batch of an empty log may begin below the
 // log start. The batches must leave space for committed ones (files.Cache.SetCapacityCheck).
 func (l *Log) AppendFetched(batches []byte, end int64) error {
-	if err := l.env.Files.HasRoom(l.dir, int64(len(batches)), false); err != nil {
+	if err := l.env.Files.CheckCapacity(l.dir, int64(len(batches)), false); err != nil {
 		return err
 	}
 	l.appendMu.Lock()
@@ -67,7 +67,7 @@ func (l *Log) AllowHoles(holes, horizon int64) {
 // appender is the state of one append. Log.appendMu is held.
 type appender struct {
 	log               *Log
-	at                extent.Place
+	at                extent.Location
 	doubtful, fetched bool
 
 	cfg  Config

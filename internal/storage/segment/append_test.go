@@ -18,7 +18,7 @@ func TestBatchesThatDoNotContinueTheLogAreRefused(t *testing.T) {
 	h := history(4, 1)
 	r := newReplica(tiny, 0).append(h[0])
 	for i, b := range [][]byte{h[0], h[2], slices.Concat(h[1], h[3]), slices.Concat(h[1], h[2][:70]), {1}} {
-		if r.Append(b, extent.Place{}, false) == nil || r.AppendFetched(b, 0) == nil {
+		if r.Append(b, extent.Location{}, false) == nil || r.AppendFetched(b, 0) == nil {
 			t.Errorf("case %d is accepted", i)
 		}
 	}

@@ -68,7 +68,7 @@ func badTail(f *files.Slot, pos int64, err error) error {
 
 // classifyError converts a failed read or verification into one of the reader's errors, and flags
 // the segment if it is corrupt.
-func (r *reader) judge(err error) error {
+func (r *reader) classifyError(err error) error {
 	switch {
 	case files.DamageOf(err) != nil:
 	case isDamage(err):
@@ -91,12 +91,12 @@ func (r *reader) withSeal(lookup func() error) error {
 	err := lookup()
 	for err != nil && int64(len(r.index.Recent)) < r.index.Tail.Number {
 		if err := r.renewSeal(err); err != nil {
-			return r.judge(err)
+			return r.classifyError(err)
 		}
 		err = lookup()
 	}
 	if err != nil {
-		return r.judge(err)
+		return r.classifyError(err)
 	}
 	return nil
 }

@@ -290,7 +290,7 @@ func TestWritingGoesOnAfterTheLossOfFiles(t *testing.T) {
 		r := newReplica(tiny, 0).append(h[:4]...).checkpoint().restart()
 		check(r.disk.RemoveAll(path))
 		if path == dir {
-			if err := r.Append(h[4], extent.Place{}, false); files.DamageOf(err) == nil || r.State().Failure != nil {
+			if err := r.Append(h[4], extent.Location{}, false); files.DamageOf(err) == nil || r.State().Failure != nil {
 				t.Fatalf("without a directory: %v", err)
 			}
 			r.restart()

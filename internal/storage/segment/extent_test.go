@@ -50,22 +50,25 @@ func TestAnExtentIsWrittenOnceAndNeverChanged(t *testing.T) {
 // The write-ahead log may still need the bytes behind the segment's end.
 func TestNoSegmentWritesToAnExtentThatHasNotEnded(t *testing.T) {
 	h, other := history(4, 1), history(4, 9)
-	for name, work := range map[string]func(*replica, extent.Place) [][]byte{
-		"catch-up": func(r *replica, _ extent.Place) [][]byte { check(r.AppendFetched(other[2], 0)); return other[2:3] },
-		"gap": func(r *replica, _ extent.Place) [][]byte {
+	for name, work := range map[string]func(*replica, extent.Location) [][]byte{
+		"catch-up": func(r *replica, _ extent.Location) [][]byte { check(r.AppendFetched(other[2], 0)); return other[2:3] },
+		"gap": func(r *replica, _ extent.Location) [][]byte {
 			r.AllowHoles(6, 0)
 			check(errors.Join(r.AppendFetched(nil, 6), r.AppendFetched(other[3], 0)))
 			return other[3:]
 		},
-		"roll": func(r *replica, next extent.Place) [][]byte { check(r.roll().Append(h[2], next, false)); return h[2:3] },
-		"repair": func(r *replica, next extent.Place) [][]byte {
+		"roll": func(r *replica, next extent.Location) [][]byte {
+			check(r.roll().Append(h[2], next, false))
+			return h[2:3]
+		},
+		"repair": func(r *replica, next extent.Location) [][]byte {
 			check(errors.Join(complete(must(r.Repair(0))), r.Append(h[2], next, false)))
 			return h[2:3]
 		},
 	} {
 		r := newReplica(tiny, 0)
 		x := r.extent(h, 2)
-		m := newModel(0, slices.Concat(h[:2], work(r, extent.Place{File: x, Off: r.Size()})))
+		m := newModel(0, slices.Concat(h[:2], work(r, extent.Location{File: x, Off: r.Size()})))
 		if err := m.sound(r.checkpoint().afterPowerCut()); err != nil || !bytes.Equal(r.disk.get(x.Name()), slices.Concat(h...)) {
 			t.Errorf("%s: the extent or the log has changed: %v", name, err)
 		}

@@ -23,7 +23,7 @@ func life(r *replica) []func() error {
 	check(finish(compacted.pass(all)))
 	appendTo := func(n int) func() error {
 		return func() error {
-			return r.Append(newModel(0, h[:n]).between(r.State().End, all), extent.Place{}, false)
+			return r.Append(newModel(0, h[:n]).between(r.State().End, all), extent.Location{}, false)
 		}
 	}
 	return []func() error{
@@ -119,7 +119,7 @@ func TestEveryOperationMayFail(t *testing.T) {
 					t.Fatalf("%v at %d: a flush after %d failed syncs: %v", cause, skip, syncs, err)
 				}
 				if err != nil {
-					if r.Append(nil, extent.Place{}, false) == nil {
+					if r.Append(nil, extent.Location{}, false) == nil {
 						t.Fatalf("%v at %d: the log goes on", cause, skip)
 					}
 					break
@@ -195,7 +195,7 @@ func TestFailedSyncIsFinal(t *testing.T) {
 		r.disk.Inject(vfs.Fault{Ops: vfs.OpSync, Err: cause})
 		_, first := r.Flush()
 		_, second := r.Flush()
-		for i, err := range []error{first, second, r.Append(h[5], extent.Place{}, false), r.State().Failure} {
+		for i, err := range []error{first, second, r.Append(h[5], extent.Location{}, false), r.State().Failure} {
 			if !errors.Is(err, syscall.EIO) || DiskFull(err) {
 				t.Errorf("%v, call %d: %v", cause, i, err)
 			}

@@ -32,7 +32,7 @@ func TestCopiesLeaveSpaceForCommittedRecords(t *testing.T) {
 		"repair":     func(r *replica) error { return complete(must(r.Repair(0))) },
 	} {
 		r := newReplica(tiny, 0).append(h[:18]...).checkpoint()
-		r.env.Files.SetRoom(func(n int64, canWait bool) error {
+		r.env.Files.SetCapacityCheck(func(n int64, canWait bool) error {
 			if n == 0 || canWait != (name == "compaction") {
 				t.Errorf("%s asks for %d bytes, and can wait: %v", name, n, canWait)
 			}
@@ -75,7 +75,7 @@ func TestBatchesInAnExtentNeedNoSpace(t *testing.T) {
 	h, r := history(18, 1), newReplica(tiny, 0)
 	x := r.extent(h, 0)
 	r.disk.SetCapacity(r.disk.Used())
-	if err := r.Append(slices.Concat(h...), extent.Place{File: x}, false); err != nil {
+	if err := r.Append(slices.Concat(h...), extent.Location{File: x}, false); err != nil {
 		t.Fatal(err)
 	}
 	check(newModel(0, h).compare(r.checkpoint().afterPowerCut().Log))

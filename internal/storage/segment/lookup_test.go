@@ -15,7 +15,7 @@ func TestTimestampsComeFromTheRecordsIfAHeaderIsWrong(t *testing.T) {
 		if x := header(b); !x.IsControl() {
 			record.Correct(b, &x, &record.Found{MaxTimestamp: x.BaseTimestamp})
 		}
-		check(r.Append(b, extent.Place{}, true))
+		check(r.Append(b, extent.Location{}, true))
 	}
 	check(newModel(0, h).sound(r.checkpoint().restart()))
 	check(r.disk.Remove(r.paths()[1]))

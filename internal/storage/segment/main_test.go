@@ -194,7 +194,7 @@ func (r *replica) afterPowerCut() *replica {
 
 func (r *replica) append(batches ...[]byte) *replica {
 	for _, b := range batches {
-		check(r.Append(b, extent.Place{}, false))
+		check(r.Append(b, extent.Location{}, false))
 	}
 	return r
 }
@@ -224,7 +224,7 @@ func (r *replica) extent(batches [][]byte, committed int) *extent.File {
 	x := must(r.pool.Take())
 	x.Stage(slices.Concat(batches...))
 	must(x.Write(extent.Buffered))
-	at := extent.Place{File: x}
+	at := extent.Location{File: x}
 	for _, b := range batches[:committed] {
 		check(r.Append(b, at, false))
 		at.Off += int64(len(b))

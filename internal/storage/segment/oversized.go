@@ -18,7 +18,7 @@ const maxShortened = 128 << 20
 // the offset start, if that is more than twice as large as segment.bytes. Otherwise, or if the
 // segment's index can't be read, it returns start.
 func StartInOversized(l *Log, start int64, cfg Config) int64 {
-	r, bytes, ok := soundSegment(l, start)
+	r, bytes, ok := intactSegment(l, start)
 	if !ok || cfg.RetentionBytes < 0 || r.index.End.Pos/2 <= cfg.WithDefaults().SegmentBytes {
 		return start
 	}
@@ -36,7 +36,7 @@ func StartInOversized(l *Log, start int64, cfg Config) int64 {
 
 // intactSegment returns a reader of the segment with an offset, and the bytes of that segment and
 // all later ones. ok is false if there is none, or it has no segment index or needs a repair.
-func soundSegment(l *Log, offset int64) (r reader, bytes int64, ok bool) {
+func intactSegment(l *Log, offset int64) (r reader, bytes int64, ok bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	rest := l.segs[segmentAt(l.segs, offset):]
@@ -54,7 +54,7 @@ func soundSegment(l *Log, offset int64) (r reader, bytes int64, ok bool) {
 // another call has set busy. Errors are those of Repair, and leave the log's batches as they are.
 func Shorten(l *Log, busy *atomic.Bool) error {
 	start := l.State().Start
-	own, _, ok := soundSegment(l, start)
+	own, _, ok := intactSegment(l, start)
 	if !ok || start == own.index.Base {
 		return nil
 	}
@@ -75,7 +75,7 @@ func Shorten(l *Log, busy *atomic.Bool) error {
 	if r.old[0] != own.s {
 		return ErrReplaced
 	}
-	for r.out.hasRoom = true; !r.Done(); {
+	for r.out.capacityChecked = true; !r.Done(); {
 		if from, to, err := r.Copy(chunkBytes); err != nil || from < to { // corruption is left to the regular repair
 			return err
 		}

@@ -13,7 +13,7 @@ func TestAnOversizedSegmentShrinksToTheRetention(t *testing.T) {
 		r := newReplica(tiny, 0)
 		r.SetConfig(Config{SegmentBytes: 1000})
 		r.write("a b c d e f g h").checkpoint()
-		r.Log.env.Files.SetRoom(func(int64, bool) error { return syscall.ENOSPC })
+		r.Log.env.Files.SetCapacityCheck(func(int64, bool) error { return syscall.ENOSPC })
 		if start := StartInOversized(r.Log, 0, Config{SegmentBytes: 280, RetentionBytes: keep}); start != 0 {
 			t.Fatalf("a segment of twice the size begins at %d", start)
 		}

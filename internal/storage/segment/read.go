@@ -119,14 +119,14 @@ func (f *fetch) span() bool {
 // blocks adds the next blocks. Blocks that belong in the response entirely are read straight into
 // it.
 func (f *fetch) blocks() error {
-	r, room := &f.r, int64(f.MaxBytes-len(f.out))
+	r, budget := &f.r, int64(f.MaxBytes-len(f.out))
 	_, to, err := r.block(r.at.Offset)
 	switch {
 	case err != nil:
 		return err
 	case r.at.Offset < f.Offset || to.Offset > f.Limit:
-	case to.Pos-r.at.Pos <= room:
-		f.out, err = r.read(f.out, room, f.Limit)
+	case to.Pos-r.at.Pos <= budget:
+		f.out, err = r.read(f.out, budget, f.Limit)
 		return err
 	case f.tooLarge(f.peekSize(to)):
 		return nil

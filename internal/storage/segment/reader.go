@@ -97,16 +97,16 @@ func (r *reader) read(b []byte, most, limit int64) ([]byte, error) {
 	if err != nil && len(ends) > 1 {
 		return r.read(b, -1, limit) // the fault may lie in a later block
 	}
-	sound := 0
-	for ; sound < len(ends) && err == nil; sound++ {
-		to := ends[sound]
+	intact := 0
+	for ; intact < len(ends) && err == nil; intact++ {
+		to := ends[intact]
 		if err = seal.Check(raw[r.at.Pos-from:to.Pos-from], r.at, to); err != nil {
 			break
 		}
 		r.at = to
 	}
 	if err != nil {
-		if err = r.judge(err); sound == 0 {
+		if err = r.classifyError(err); intact == 0 {
 			return b, err
 		}
 	}

@@ -84,7 +84,7 @@ func (c *Scrubber) enter(v view, most int64, out *Scrubbed) (err error) {
 		s.log.CloseIdle()
 	}
 	if err != nil {
-		return r.judge(err)
+		return r.classifyError(err)
 	}
 	s.rebuildMu.Lock()
 	s.unsealable = nil

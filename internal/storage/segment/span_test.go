@@ -65,10 +65,10 @@ func TestOnlyCheckedAndCachedBytesAreSent(t *testing.T) {
 // batch before it, whose page is written again.
 func TestDirectlyWrittenBytesAreCheckedBeforeTheyAreSent(t *testing.T) {
 	h := history(2, 2*files.MinSpan)
-	for _, way := range []extent.Way{extent.Buffered, extent.Direct} {
+	for _, way := range []extent.WriteMode{extent.Buffered, extent.Direct} {
 		r := inMemory(Config{})
 		x := r.extent(h[:1], 1)
-		at := extent.Place{File: x, Off: x.Stage(h[1])}
+		at := extent.Location{File: x, Off: x.Stage(h[1])}
 		must(x.Write(way))
 		check(r.Append(h[1], at, false))
 		for i, batch := range h {

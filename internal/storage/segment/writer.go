@@ -13,13 +13,13 @@ import (
 // nothing until a manifest lists them. The flush that returns this manifest stores their segment
 // indexes, and syncs their names.
 type writer struct {
-	log     *Log
-	canWait bool         // see files.Cache.SetCapacityCheck
-	hasRoom bool         // the caller has checked the space
-	segs    []*segment   // the last one is being written
-	seal    seal.Builder // of that segment
-	buf     []byte       // its last batches, which are not in the file yet
-	written int64        // bytes in all files
+	log             *Log
+	canWait         bool         // see files.Cache.SetCapacityCheck
+	capacityChecked bool         // the caller has checked the space
+	segs            []*segment   // the last one is being written
+	seal            seal.Builder // of that segment
+	buf             []byte       // its last batches, which are not in the file yet
+	written         int64        // bytes in all files
 }
 
 // begin begins a segment. The one before has ended.
@@ -60,8 +60,8 @@ func (w *writer) spill() error {
 	s, n := w.last(), int64(len(w.buf))
 	pos := w.seal.End.Pos - n
 	var err error
-	if !w.hasRoom {
-		err = w.log.env.Files.HasRoom(w.log.dir, n, w.canWait)
+	if !w.capacityChecked {
+		err = w.log.env.Files.CheckCapacity(w.log.dir, n, w.canWait)
 	}
 	if err == nil {
 		_, err = statLog(s, pos) // a write past the end would hide that the file was truncated

@@ -97,7 +97,7 @@ func TestDamageToTheLastWriteBeforeAKillIsNoUnfinishedWrite(t *testing.T) {
 		o.FS = takeImage(t, disk, o.Dir).disk(t, o.Dir)
 	}})
 	drain(l)
-	at := g.locs[0].place()
+	at := g.locs[0].position()
 	if err := o.FS.(*vfs.Mem).FlipBit(fileName(o.Dir, at.seq()), at.off(), 1); err != nil {
 		t.Fatal(err)
 	}

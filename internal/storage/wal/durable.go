@@ -16,18 +16,18 @@ func (l *Log) replayDurably(all []*found, anchor pos) (r *replay, end pos, keep 
 	if err := l.makeDurable(keep, end); err != nil {
 		return nil, 0, nil, err
 	}
-	sound, err := l.makePlacedDurable(r.unsynced)
-	if sound && r.unsyncedFrom != 0 {
-		sound, err = keep[len(keep)-1].soundBlocks(r.unsyncedFrom, end.off())
+	intact, err := l.makePlacedDurable(r.unsynced)
+	if intact && r.unsyncedFrom != 0 {
+		intact, err = keep[len(keep)-1].intactBlocks(r.unsyncedFrom, end.off())
 	}
-	if sound || err != nil {
+	if intact || err != nil {
 		return r, end, keep, err
 	}
 	return l.replayFiles(all, anchor)
 }
 
 // intactBlocks reads [off, stop) from the file, and says whether it consists of intact blocks.
-func (r *reader) soundBlocks(off, stop int64) (bool, error) {
+func (r *reader) intactBlocks(off, stop int64) (bool, error) {
 	r.drop()
 	defer r.drop()
 	for off < stop {

@@ -78,10 +78,10 @@ const locBad = 3
 // record.
 const locPlaced = 1 << 29
 
-func (c loc) placed() bool { return c.size&locPlaced != 0 }
-func (c loc) bytes() int64 { return int64(c.size & maxEntrySize) }
-func (c loc) typ() uint32  { return c.size >> 30 }
-func (c loc) place() pos   { return mkPos(c.seq, int64(c.off)) }
+func (c loc) placed() bool  { return c.size&locPlaced != 0 }
+func (c loc) bytes() int64  { return int64(c.size & maxEntrySize) }
+func (c loc) typ() uint32   { return c.size >> 30 }
+func (c loc) position() pos { return mkPos(c.seq, int64(c.off)) }
 
 // written is the rest of the written view.
 type written struct {

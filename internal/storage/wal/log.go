@@ -98,8 +98,8 @@ type item struct {
 	err     error
 
 	hsPos, cpPos pos
-	places       []extent.Place // where its entries' data goes; nil: all of it into the log
-	locFrom      int            // its entries' locations are writer.arena[locFrom:locTo]
+	places       []extent.Location // where its entries' data goes; nil: all of it into the log
+	locFrom      int               // its entries' locations are writer.arena[locFrom:locTo]
 	locTo        int
 }
 

@@ -34,7 +34,7 @@ func TestEntriesThatLookLikeBlocksAreNoBlocks(t *testing.T) {
 			}
 			l.Append(Write{Group: 1, Entries: []raftpb.Entry{{Index: 2, Term: 1, Data: data}}, Sync: true})
 			drain(l)
-			if at := g.locs[0].place(); at != mkPos(1, body) {
+			if at := g.locs[0].position(); at != mkPos(1, body) {
 				t.Fatalf("the entry is at %x, not at %x", at, mkPos(1, body))
 			}
 			for i := uint64(3); l.wr.end.seq() < pages; i++ {

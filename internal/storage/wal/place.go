@@ -76,7 +76,7 @@ type placed struct {
 
 	// Only the writer uses these, for the group commit under way.
 	staged []stagedEntry
-	way    extent.Way
+	way    extent.WriteMode
 	wrote  int64 // bytes
 	err    error // of the write
 }
@@ -116,18 +116,18 @@ func (g *Group) SetPlacer(p Placer) {
 }
 
 // Placed returns where the data of an entry is, the zero value if it is in no extent.
-func (g *Group) Placed(index uint64) extent.Place {
+func (g *Group) Placed(index uint64) extent.Location {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if index < g.locFirst || index >= g.locFirst+uint64(len(g.locs)) {
-		return extent.Place{}
+		return extent.Location{}
 	}
 	c := g.locs[index-g.locFirst]
 	x := g.extentOf(index)
 	if !c.placed() || x == nil {
-		return extent.Place{}
+		return extent.Location{}
 	}
-	return extent.Place{File: x.File, Off: int64(c.off)}
+	return extent.Location{File: x.File, Off: int64(c.off)}
 }
 
 // extentOf returns the extent that holds an entry, nil if none does. mu must be held.
@@ -222,7 +222,7 @@ func (l *Log) place(it *item) {
 			continue
 		}
 		if it.places == nil {
-			it.places = make([]extent.Place, len(it.entries))
+			it.places = make([]extent.Location, len(it.entries))
 		}
 		it.places[i], g.extent.way = l.put(g, e), extent.Buffered
 		if fits == ThisFileUnread && direct {
@@ -255,12 +255,12 @@ func (l *Log) measure(g *Group, it *item) (busy bool) {
 }
 
 // put stages an entry's data in the group's extent.
-func (l *Log) put(g *Group, e *raftpb.Entry) extent.Place {
+func (l *Log) put(g *Group, e *raftpb.Entry) extent.Location {
 	x := g.extent
 	if len(x.staged) == 0 {
 		l.wr.extents.written = append(l.wr.extents.written, x)
 	}
-	at := extent.Place{File: x.File, Off: x.Stage(e.Data)}
+	at := extent.Location{File: x.File, Off: x.Stage(e.Data)}
 	if x.Size()/l.opt.FileBytes != at.Off/l.opt.FileBytes {
 		l.wr.extents.grown = append(l.wr.extents.grown, g)
 	}
@@ -410,7 +410,7 @@ func (l *Log) leaveInLog(x *placed, items []*item) {
 	for _, it := range items {
 		for i := range it.places {
 			if it.places[i].File == x.File {
-				it.places[i], g = extent.Place{}, it.g
+				it.places[i], g = extent.Location{}, it.g
 			}
 		}
 	}
@@ -581,7 +581,7 @@ func (l *Log) usedExtents() (used []*extent.File) {
 }
 
 // encodePlace returns the inline part of a KindPlaced record. sum is the data's checksum.
-func encodePlace(at extent.Place, data []byte, sum uint32) []byte {
+func encodePlace(at extent.Location, data []byte, sum uint32) []byte {
 	b := make([]byte, placeInline)
 	le.PutUint32(b[0:], at.File.Number())
 	le.PutUint32(b[4:], uint32(len(data)))

@@ -102,12 +102,12 @@ func (r *replay) lacks(rec *record) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("wal: %w", err)
 	}
-	sound, err := c.sound(f, name)
+	intact, err := c.intact(f, name)
 	_ = f.Close() // it was only read
-	if err != nil || !sound {
+	if err != nil || !intact {
 		probeUnwritten.Reached()
 		r.lacking = name
-		return !sound, err
+		return !intact, err
 	}
 	r.unsynced = append(r.unsynced, unsyncedData{name, c})
 	return false, nil
@@ -133,7 +133,7 @@ func (l *Log) makePlacedDurable(data []unsyncedData) (bool, error) {
 			err = f.SyncData()
 		}
 		if err == nil && all {
-			all, err = d.at.sound(f, d.name)
+			all, err = d.at.intact(f, d.name)
 		}
 		if err = errors.Join(err, f.Close()); err != nil {
 			return false, fmt.Errorf("wal: fdatasync %s: %w", d.name, err)
@@ -143,7 +143,7 @@ func (l *Log) makePlacedDurable(data []unsyncedData) (bool, error) {
 }
 
 // intact reports whether the data at c, in the extent f, matches its checksum.
-func (c loc) sound(f vfs.File, name string) (bool, error) {
+func (c loc) intact(f vfs.File, name string) (bool, error) {
 	r := reader{lim: &defaultLimits, f: f, name: name, size: int64(c.off) + c.bytes()}
 	crc, err := r.checksum(int64(c.off), c.bytes(), nil)
 	return crc == c.crc, err
@@ -192,14 +192,14 @@ func (g *Group) checkPlaced() error {
 		if !c.placed() || c.typ() == locBad {
 			continue
 		}
-		x, sound := g.extentOf(g.locFirst+uint64(i)), false
+		x, intact := g.extentOf(g.locFirst+uint64(i)), false
 		if x != nil && x.Unsynced() != nil {
 			var err error
-			if sound, err = c.sound(x.Unsynced(), x.Name()); err != nil {
+			if intact, err = c.intact(x.Unsynced(), x.Name()); err != nil {
 				return err
 			}
 		}
-		if !sound {
+		if !intact {
 			c.size |= locBad << 30
 		}
 	}
@@ -271,7 +271,7 @@ const beginBytes = 2 * zeroChunk
 
 // startupSpace returns how many bytes startup needs, and how many the disk and the spare files
 // have.
-func (l *Log) room() (need, free int64) {
+func (l *Log) startupSpace() (need, free int64) {
 	for _, g := range l.groups {
 		if g.hasPlaced() {
 			need += g.liveBytes(math.MaxInt64)
@@ -296,7 +296,7 @@ func (l *Log) room() (need, free int64) {
 // entries. freeForStartup returns an error if the copies would still not fit. Without this check
 // the start would fail while it copies, and each attempt would use up more of the space that is
 // left.
-func (s *fileSet) makeRoom(left []leftover, need, free int64) error {
+func (s *fileSet) freeForStartup(left []leftover, need, free int64) error {
 	var later int64
 	for _, x := range left {
 		info, err := s.fs.Stat(x.path)

@@ -42,7 +42,7 @@ func busyLog(t *testing.T, disk vfs.FS, most allKept) (*Log, *Group) {
 }
 
 // placedAt is Placed, and says whether the entry is in an extent.
-func placedAt(g *Group, index uint64) (extent.Place, bool) {
+func placedAt(g *Group, index uint64) (extent.Location, bool) {
 	at := g.Placed(index)
 	return at, at.File != nil
 }
@@ -67,7 +67,7 @@ func extents(t *testing.T, disk vfs.FS) (names []string) {
 // that follow each other must do so in their extent.
 func checkPlaces(t *testing.T, disk vfs.FS, g *Group, from, to uint64, size int) int {
 	t.Helper()
-	var last extent.Place
+	var last extent.Location
 	n, next := 0, int64(0)
 	for i := from; i <= to; i++ {
 		at, ok := placedAt(g, i)
@@ -456,13 +456,13 @@ func TestAFailedCheckpointReleasesNoExtent(t *testing.T) {
 func TestDamageInMemoryHarmsNoOtherGroup(t *testing.T) {
 	for _, busy := range []bool{true, false} {
 		disk := vfs.NewMem(1)
-		sound := entries(2, 4, 1, 10_000)
-		damaged := bytes.Clone(sound[1].Data)
+		intact := entries(2, 4, 1, 10_000)
+		damaged := bytes.Clone(intact[1].Data)
 		damaged[5000] ^= 1
 		o := simOptions(disk)
 		o.Checksum = func(b []byte) uint32 {
 			if bytes.Equal(b, damaged) {
-				b = sound[1].Data
+				b = intact[1].Data
 			}
 			return crc32.Checksum(b, castagnoli)
 		}

@@ -34,7 +34,7 @@ type pressure struct {
 	most int64
 	// bestEffort means that the file is freed only because it has an unreadable block. That does not
 	// justify marking a group as corrupt if its entries can't be read.
-	patient bool
+	bestEffort bool
 }
 
 func (l *Log) pressure() pressure {
@@ -56,7 +56,7 @@ func (l *Log) pressure() pressure {
 	case n > l.opt.MaxBytes+l.opt.MaxBytes/2:
 		p.most = min(carryMax, l.opt.MaxBytes/2)
 	case s.list[0].seq <= l.wr.unreadable && l.hasAmpleSpace():
-		p.most, p.patient = min(carryMax, l.opt.MaxBytes/2), true
+		p.most, p.bestEffort = min(carryMax, l.opt.MaxBytes/2), true
 	case n > l.opt.MaxBytes-l.opt.FileBytes || len(s.list) > maxFiles:
 		p.most = l.opt.Limits.SmallCarry
 	}
@@ -191,7 +191,7 @@ func (l *Log) planCarry() []carried {
 			rest = true
 			break
 		}
-		if c, ok := l.readLive(g, !p.patient); ok {
+		if c, ok := l.readLive(g, !p.bestEffort); ok {
 			plan = append(plan, c)
 			bytes += live
 		} else {

@@ -185,13 +185,13 @@ func (l *Log) recover(all []*found) error {
 	if err != nil {
 		return err
 	}
-	if need, free := l.room(); free < need {
+	if need, free := l.startupSpace(); free < need {
 		for _, f := range drop { // they are removed instead of recycled
 			_ = f.close() // nothing in it is needed
 			unneeded = append(unneeded, leftover{f.name, blank[f]})
 		}
 		drop = nil
-		if err := l.files.makeRoom(unneeded, need, free); err != nil {
+		if err := l.files.freeForStartup(unneeded, need, free); err != nil {
 			return err
 		}
 	}

@@ -266,12 +266,12 @@ func (r *replay) checkLive(files []*found) error {
 	var live []*loc
 	for _, g := range r.groups {
 		for i := g.firstLive(); i < len(g.locs); i++ {
-			if c := &g.locs[i]; c.typ() != locBad && !c.placed() && c.place() < lazy {
+			if c := &g.locs[i]; c.typ() != locBad && !c.placed() && c.position() < lazy {
 				live = append(live, c)
 			}
 		}
 	}
-	sort.Slice(live, func(i, j int) bool { return live[i].place() < live[j].place() })
+	sort.Slice(live, func(i, j int) bool { return live[i].position() < live[j].position() })
 	for _, c := range live {
 		n := sort.Search(len(files), func(i int) bool { return files[i].seq >= c.seq })
 		if n == len(files) || files[n].seq != c.seq {

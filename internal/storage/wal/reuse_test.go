@@ -44,7 +44,7 @@ func TestAnExtentIsWrittenOverAnOldFile(t *testing.T) {
 		t.Fatal("a log without extents keeps a file for one")
 	}
 	n := 0
-	write := func(from, to uint64) extent.Place {
+	write := func(from, to uint64) extent.Location {
 		t.Helper()
 		l.Append(Write{Group: 1, Entries: entries(from, to, 1, 1000), Sync: true, Done: ok(t, &n)})
 		drain(l)

@@ -108,7 +108,7 @@ func TestFreeingAnInvalidBlockLetsACheckpointCoverADamagedEntry(t *testing.T) {
 	drain(l)
 	g := l.Group(2)
 	g.SetApplied(3)
-	for _, at := range []pos{block, g.locs[0].place()} {
+	for _, at := range []pos{block, g.locs[0].position()} {
 		if err := disk.FlipBit(fileName(o.Dir, at.seq()), at.off(), 1); err != nil {
 			t.Fatal(err)
 		}
@@ -130,7 +130,7 @@ func TestFreeingAnInvalidBlockLetsACheckpointCoverADamagedEntry(t *testing.T) {
 	}
 	l.Checkpoint(2, Checkpoint{Index: 3, Term: 1, ConfState: firstState().ConfState}, nil)
 	drain(l)
-	wantSoundStart(t, disk, o.Dir, 2)
+	wantHealthyStart(t, disk, o.Dir, 2)
 }
 
 // A write without space stops the log. The copies may not fit on the disk, or bring the log near
@@ -149,7 +149,7 @@ func TestFreeingAnInvalidBlockDoesNotFillTheDisk(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				wantSoundStart(t, disk, l.opt.Dir, int(c.groups))
+				wantHealthyStart(t, disk, l.opt.Dir, int(c.groups))
 			})
 		}
 	}
@@ -203,7 +203,7 @@ func TestFreeingAnInvalidBlockWaitsUntilTheNextFileCanBeMade(t *testing.T) {
 		t.Fatal(err)
 	}
 	scrubWithAndWithoutQuota(t, l, disk)
-	wantSoundStart(t, disk, o.Dir, 3)
+	wantHealthyStart(t, disk, o.Dir, 3)
 }
 
 // A node whose log can't prepare a file refuses producers, so that it keeps running. The copies
@@ -216,7 +216,7 @@ func TestFreeingAnInvalidBlockCopiesNothingWithoutANextFile(t *testing.T) {
 		drain(l)
 	}
 	scrubWithAndWithoutQuota(t, l, disk)
-	wantSoundStart(t, disk, l.opt.Dir, 16)
+	wantHealthyStart(t, disk, l.opt.Dir, 16)
 }
 
 // scrubWithAndWithoutQuota makes one pass while the log can make no file, and one when it can.
@@ -249,7 +249,7 @@ func TestAnInvalidBlockDoesNotHoldUpTheReuseOfFiles(t *testing.T) {
 	if err := l.Stats().Err; err != nil {
 		t.Fatal(err)
 	}
-	wantSoundStart(t, disk, l.opt.Dir, groups)
+	wantHealthyStart(t, disk, l.opt.Dir, groups)
 }
 
 // logWithInvalidBlock returns a log with room for eight files, whose groups each have so many live
@@ -285,7 +285,7 @@ func logWithInvalidBlock(t *testing.T, groups, live uint64) (*Log, *vfs.Mem) {
 }
 
 // wantHealthyStart checks that a start after a power cut finds so many groups, and no damage.
-func wantSoundStart(t *testing.T, disk *vfs.Mem, dir string, groups int) {
+func wantHealthyStart(t *testing.T, disk *vfs.Mem, dir string, groups int) {
 	t.Helper()
 	got, err := Verify(disk.CrashClone(1), dir)
 	if err != nil || got.Corrupt != nil || len(got.Groups) != groups {

@@ -92,7 +92,7 @@ func (g *Group) firstLive() int {
 func (g *Group) needs() uint32 {
 	p := min(g.w.cpPos, g.w.hsPos)
 	if i := g.firstLive(); i < len(g.locs) {
-		p = min(p, g.locs[i].place())
+		p = min(p, g.locs[i].position())
 	}
 	return p.seq()
 }

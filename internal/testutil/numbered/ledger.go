@@ -22,11 +22,11 @@ type Stream struct {
 }
 
 // Outcome is the result of a write, as far as the writer knows.
-type Fate uint8
+type Outcome uint8
 
 const (
 	// Unsure means that the record may have been written or not.
-	Unsure Fate = iota
+	Unsure Outcome = iota
 	Acknowledged
 	// Aborted means that the record's transaction was aborted.
 	Aborted
@@ -36,7 +36,7 @@ const (
 // deletion. It may be used from several goroutines, and its zero value is empty.
 type Ledger struct {
 	mu      sync.Mutex
-	records map[Stream][]Fate
+	records map[Stream][]Outcome
 }
 
 // Next returns the number for a stream's next record. The record's outcome is Unsure until Settle
@@ -45,26 +45,26 @@ func (l *Ledger) Next(s Stream) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.records == nil {
-		l.records = map[Stream][]Fate{}
+		l.records = map[Stream][]Outcome{}
 	}
 	l.records[s] = append(l.records[s], Unsure)
 	return len(l.records[s]) - 1
 }
 
 // Settle sets the outcome of a record.
-func (l *Ledger) Settle(s Stream, number int, f Fate) {
+func (l *Ledger) Settle(s Stream, number int, f Outcome) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.records[s][number] = f
 }
 
 // Count returns how many records have each outcome.
-func (l *Ledger) Count() map[Fate]int {
+func (l *Ledger) Count() map[Outcome]int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	out := map[Fate]int{}
-	for _, fates := range l.records {
-		for _, f := range fates {
+	out := map[Outcome]int{}
+	for _, outcomes := range l.records {
+		for _, f := range outcomes {
 			out[f]++
 		}
 	}
@@ -75,8 +75,8 @@ func (l *Ledger) Count() map[Fate]int {
 func (l *Ledger) Lacks(r *Reading) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for s, fates := range l.records {
-		if slices.Contains(fates[r.last(s)+1:], Acknowledged) {
+	for s, outcomes := range l.records {
+		if slices.Contains(outcomes[r.last(s)+1:], Acknowledged) {
 			return true
 		}
 	}
@@ -85,7 +85,7 @@ func (l *Ledger) Lacks(r *Reading) bool {
 
 // Violations returns the rules that were violated for a reader. If the topic was deleted, the
 // reader need not have reached its end.
-func (l *Ledger) Judge(r *Reading, deleted bool) []string {
+func (l *Ledger) Violations(r *Reading, deleted bool) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for s, last := range r.numbers {
@@ -93,9 +93,9 @@ func (l *Ledger) Judge(r *Reading, deleted bool) []string {
 			r.fail("%s, partition %d: record %d was never written to this topic", s.Writer, s.Partition, last)
 		}
 	}
-	for s, fates := range l.records {
+	for s, outcomes := range l.records {
 		last, missing := r.last(s), r.missing[s]
-		for n, f := range fates {
+		for n, f := range outcomes {
 			for len(missing) > 0 && missing[0] < n {
 				missing = missing[1:]
 			}

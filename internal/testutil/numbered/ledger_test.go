@@ -32,14 +32,14 @@ func TestTheLedgerFindsBrokenPromises(t *testing.T) {
 		"from a later offset than before": {does{take(0, 0), commit, resume(2), take(3, 5)}, false},
 	} {
 		var l Ledger
-		for _, f := range []Fate{Acknowledged, Acknowledged, Unsure, Acknowledged, Aborted} {
+		for _, f := range []Outcome{Acknowledged, Acknowledged, Unsure, Acknowledged, Aborted} {
 			l.Settle(s, l.Next(s), f)
 		}
 		r := NewReading("reader", true)
 		for _, do := range tc.does {
 			do(r)
 		}
-		if broken := l.Judge(r, false); (len(broken) == 0) != tc.sound {
+		if broken := l.Violations(r, false); (len(broken) == 0) != tc.sound {
 			t.Errorf("%s: %q", name, broken)
 		}
 	}
@@ -55,11 +55,11 @@ func TestAReaderOfADeletedTopicMayEndEarly(t *testing.T) {
 	}
 	r := NewReading("reader", false)
 	r.Take(s, 0, 0)
-	if broken := l.Judge(r, true); len(broken) > 0 {
+	if broken := l.Violations(r, true); len(broken) > 0 {
 		t.Error(broken)
 	}
 	r.Take(s, 2, 2)
-	if broken := l.Judge(r, true); len(broken) == 0 {
+	if broken := l.Violations(r, true); len(broken) == 0 {
 		t.Error("a gap is not found")
 	}
 }

@@ -242,12 +242,12 @@ func (r *reader) assign(ctx context.Context) error {
 	for _, topic := range c.topics {
 		found, err := s.Lookup(limited, topic, from, c.partitions)
 		if err == nil {
-			err = found.Check(func(client.Place) bool { return true }) // reading deletes nothing, so it is enough if one partition has the position
+			err = found.Check(func(client.PartitionPosition) bool { return true }) // reading deletes nothing, so it is enough if one partition has the position
 		}
 		if err != nil {
 			return err
 		}
-		ends := func(p client.Place) int64 { return p.Log.End }
+		ends := func(p client.PartitionPosition) int64 { return p.Log.End }
 		if c.committed() {
 			stable, err := client.StableOffsets(limited, s.Admin, topic, c.partitions)
 			if err == nil {
@@ -256,7 +256,7 @@ func (r *reader) assign(ctx context.Context) error {
 			if err != nil {
 				return fmt.Errorf("topic %s: %w", topic, err)
 			}
-			ends = func(p client.Place) int64 {
+			ends = func(p client.PartitionPosition) int64 {
 				o, _ := stable.Lookup(topic, p.Partition)
 				return o.Offset
 			}

@@ -43,7 +43,7 @@ func (r *reader) runJob(ctx context.Context, job *heldJob) (kgo.AckStatus, error
 	stop(nil)
 	watchers.Wait()
 
-	status, fatal := judgeExit(err, cmd.ProcessState.ExitCode(), cmd.Process != nil)
+	status, fatal := ackForExit(err, cmd.ProcessState.ExitCode(), cmd.Process != nil)
 	if fatal {
 		return status, fmt.Errorf("--exec can't run its command, so no further job is taken: %w", err)
 	}
@@ -56,7 +56,7 @@ func (r *reader) runJob(ctx context.Context, job *heldJob) (kgo.AckStatus, error
 // ackForExit maps the outcome of a job's command to an acknowledgement type. fatal means that the command
 // can't be run at all, so it would exhaust the delivery attempts of every job. Shells report that with
 // exit codes 126 and 127.
-func judgeExit(err error, code int, started bool) (status kgo.AckStatus, fatal bool) {
+func ackForExit(err error, code int, started bool) (status kgo.AckStatus, fatal bool) {
 	if err == nil || errors.Is(err, exec.ErrWaitDelay) { // It has succeeded, and left a process behind.
 		return kgo.AckAccept, false
 	}

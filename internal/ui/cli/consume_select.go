@@ -32,7 +32,7 @@ func (c *consuming) readSelection() error {
 }
 
 // stops returns the offsets that --until means in the partitions that are read, nil without it.
-func (r *reader) stops(ctx context.Context, from client.Places) (map[int32]int64, error) {
+func (r *reader) stops(ctx context.Context, from client.TopicPosition) (map[int32]int64, error) {
 	if r.c.until == "" {
 		return nil, nil
 	}
@@ -40,21 +40,21 @@ func (r *reader) stops(ctx context.Context, from client.Places) (map[int32]int64
 	if err != nil {
 		return nil, fmt.Errorf("--until: %w", err)
 	}
-	if err := until.Check(func(client.Place) bool { return true }); err != nil {
+	if err := until.Check(func(client.PartitionPosition) bool { return true }); err != nil {
 		r.s.note("--until " + err.Error())
 	}
 	stops := map[int32]int64{}
 	for _, p := range until.All {
 		stops[p.Partition] = p.At
 	}
-	if !slices.ContainsFunc(from.All, func(p client.Place) bool { return p.At < stops[p.Partition] }) {
+	if !slices.ContainsFunc(from.All, func(p client.PartitionPosition) bool { return p.At < stops[p.Partition] }) {
 		r.s.note(fmt.Sprintf("%s has no records from %s until %s", from.Topic, from.Text, r.c.until))
 	}
 	return stops, nil
 }
 
 // warnAfter is after how many records without a match a search's likely mistakes are named.
-const doubtAfter = 1000
+const warnAfter = 1000
 
 // wants reports whether a record matches --where. The search sees the fields of a record with a
 // schema also if its bytes are printed.
@@ -62,7 +62,7 @@ func (r *reader) wants(ctx context.Context, rec *kgo.Record) bool {
 	if r.c.wanted == nil {
 		return true
 	}
-	if r.searched++; r.searched == doubtAfter && r.printed == 0 && !r.c.untilEnd {
+	if r.searched++; r.searched == warnAfter && r.printed == 0 && !r.c.untilEnd {
 		r.explainSearch()
 	}
 	if !r.c.schemas.on {

@@ -162,13 +162,13 @@ func TestNamedPartitionsNeedOnlyTheirOwnLeaders(t *testing.T) {
 	if err := json.Unmarshal([]byte(must(t, "", "topic", "describe", "t", "-o", "json")), &topics); err != nil {
 		t.Fatal(err)
 	}
-	sound := fmt.Sprint(topics[0].Partitions[0].Replicas[0] - 1) // the partition on node 1
-	must(t, "a\nb\n", "produce", "t", "-p", sound)
+	intact := fmt.Sprint(topics[0].Partitions[0].Replicas[0] - 1) // the partition on node 1
+	must(t, "a\nb\n", "produce", "t", "-p", intact)
 	if err := nodes[1].Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	must(t, "", "topic", "trim", "t", "--partition", sound, "--before", "1", "--execute")
-	if out := must(t, "", "consume", "t", "-e", "-p", sound, "--isolation", "committed", "--from", "1h"); out != "b\n" {
+	must(t, "", "topic", "trim", "t", "--partition", intact, "--before", "1", "--execute")
+	if out := must(t, "", "consume", "t", "-e", "-p", intact, "--isolation", "committed", "--from", "1h"); out != "b\n" {
 		t.Errorf("read %q", out)
 	}
 	if code, out, _ := chronik(t, "", "consume", "t", "-e", "-p", "0,1", "--timeout", "1s"); code == 0 {

@@ -37,16 +37,16 @@ var errSilent = errors.New("it accepts connections, but does not answer")
 // turnedAwayWithin is how long such a connection must stay open to count as accepted.
 const turnedAwayWithin = 300 * time.Millisecond
 
-var errTurnedAway error = turnedAwayError{}
+var errTurnedAway error = connRejectedError{}
 
-type turnedAwayError struct{}
+type connRejectedError struct{}
 
-func (turnedAwayError) Error() string {
+func (connRejectedError) Error() string {
 	return "it closes new connections at once: the node has reached --max-connections or --max-connections-per-addr, or a proxy can't reach it"
 }
 
 // Temporary has the client repeat its request.
-func (turnedAwayError) Temporary() bool { return true }
+func (connRejectedError) Temporary() bool { return true }
 
 // turnsAway reports whether addr closes a connection on which nothing was sent.
 func turnsAway(addr string) bool {

@@ -25,7 +25,7 @@ type comparedTopic struct {
 }
 
 // check returns nil if a mirror topic in the given state equals its source or is catching up with it.
-func (t comparedTopic) verdict(state string) error {
+func (t comparedTopic) check(state string) error {
 	switch {
 	case t.Difference != "":
 		return fmt.Errorf("%s differs from its source", t.Topic)
@@ -47,9 +47,9 @@ func linkVerify(o *options) *cobra.Command {
 				return err
 			}
 			var lines [][]string
-			var verdict error
+			var result error
 			if len(l.Mirrors) == 0 {
-				verdict = fmt.Errorf("link %s has no topics yet", l.Name)
+				result = fmt.Errorf("link %s has no topics yet", l.Name)
 			}
 			all := []comparedTopic{}
 			for _, m := range l.Mirrors {
@@ -57,11 +57,11 @@ func linkVerify(o *options) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				verdict = errors.Join(verdict, t.verdict(l.State(m)))
+				result = errors.Join(result, t.check(l.State(m)))
 				all, lines = append(all, t), append(lines, []string{t.Topic, fmt.Sprint(t.Equal), fmt.Sprint(t.Compacted),
 					fmt.Sprint(t.Lag), cmp.Or(t.Difference, "none")})
 			}
-			return cmp.Or(s.print(all, func() { s.table("TOPIC EQUAL COMPACTED LAG DIFFERENCE", lines) }), verdict)
+			return cmp.Or(s.print(all, func() { s.table("TOPIC EQUAL COMPACTED LAG DIFFERENCE", lines) }), result)
 		})}
 }
 

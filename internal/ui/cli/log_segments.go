@@ -20,7 +20,7 @@ import (
 
 // intactCheckpoints returns the checkpoints in a write-ahead log by Raft group, without those of corrupt
 // groups. It returns nil if the log can't be read.
-func soundCheckpoints(dir string) map[uint64]wal.Checkpoint {
+func intactCheckpoints(dir string) map[uint64]wal.Checkpoint {
 	rep, err := wal.Verify(vfs.OS{}, dir)
 	if err != nil || rep.Corrupt != nil {
 		return nil
@@ -45,7 +45,7 @@ func (o *dumpOptions) listed(dir string) (list []salvage.File, end int64, ok boo
 	}
 	logDir := filepath.Join(abs, "../../../../wal")
 	if _, read := o.checkpoints[logDir]; !read {
-		o.checkpoints[logDir] = soundCheckpoints(logDir)
+		o.checkpoints[logDir] = intactCheckpoints(logDir)
 	}
 	cp, ok := o.checkpoints[logDir][group]
 	if !ok {

@@ -263,7 +263,7 @@ func (v *verifier) unused(name, path string) {
 	v.note("%s: %s is not in use: the node removes it after its next start", name, path)
 }
 
-func (v *verifier) sound(name string, segments int, bytes, batches, start, end int64) {
+func (v *verifier) reportIntact(name string, segments int, bytes, batches, start, end int64) {
 	fmt.Fprintf(v.out, "ok       %s: %d segments, %d bytes, %d batches, offsets %d to %d\n", name, segments, bytes, batches, start, end-1)
 }
 
@@ -280,7 +280,7 @@ func (v *verifier) generation(name string, group uint64, r *replicaFiles) error 
 	if m.Diverged {
 		v.bad("%s: marked by the server: the records in %s differ from those of the other replicas; it fetches them all again", name, r.dir)
 	}
-	sound := !m.Diverged
+	intact := !m.Diverged
 	var bytes, batches int64
 	for _, x := range list {
 		if len(x.Damage) > 0 && v.droppedMeanwhile(group, x.Row) {
@@ -288,10 +288,10 @@ func (v *verifier) generation(name string, group uint64, r *replicaFiles) error 
 			continue
 		}
 		v.file(name, x)
-		sound, bytes, batches = sound && len(x.Damage) == 0, bytes+x.Row.End.Pos, batches+x.Batches
+		intact, bytes, batches = intact && len(x.Damage) == 0, bytes+x.Row.End.Pos, batches+x.Batches
 	}
-	if sound {
-		v.sound(name, len(list), bytes, batches, m.Start, m.End())
+	if intact {
+		v.reportIntact(name, len(list), bytes, batches, m.Start, m.End())
 	}
 	return nil
 }
@@ -304,7 +304,7 @@ func (v *verifier) droppedMeanwhile(group uint64, row manifest.Row) bool {
 		return err == nil && !slices.ContainsFunc(m.Rows, func(r manifest.Row) bool { return r.Base == row.Base && r.Number == row.Number })
 	}
 	if !dropped() && isRunning(v.dir) {
-		v.newer = soundCheckpoints(filepath.Join(v.dir, "wal"))
+		v.newer = intactCheckpoints(filepath.Join(v.dir, "wal"))
 	}
 	return dropped()
 }
@@ -369,11 +369,11 @@ func (v *verifier) unopened(name, dir string) error {
 	}
 	v.note("%s: without a checkpoint, only the checksums of the batches in %s are checked", name, dir)
 	var bytes, batches, end int64
-	sound := true
+	intact := true
 	for _, f := range list {
 		err := f.Scan(vfs.OS{}, func(x salvage.Found) error {
 			if x.Damage != nil {
-				sound = false
+				intact = false
 				v.bad("%s: %s at byte %d: damage or an unfinished write, and the write-ahead log may lack the "+
 					"records: save them with `log dump`", name, f.Path, x.Pos)
 			} else {
@@ -385,8 +385,8 @@ func (v *verifier) unopened(name, dir string) error {
 			return err
 		}
 	}
-	if sound {
-		v.sound(name, len(list), bytes, batches, list[0].Base, end)
+	if intact {
+		v.reportIntact(name, len(list), bytes, batches, list[0].Base, end)
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // podTimeout is how long the chart's commands try to get a conclusive view of the cluster.
-const podPatience = 30 * time.Second
+const podTimeout = 30 * time.Second
 
 // podCommand returns the commands that the Helm chart runs in its containers. They are hidden, because
 // they are not meant for users.
@@ -110,7 +110,7 @@ func (o *options) hold(cmd *cobra.Command, node int32) error {
 	for good := 0; !o.outOfService(cmd.Context()); {
 		view, err := o.conclusiveView(cmd)
 		switch {
-		case errors.Is(err, client.ErrOneAddress), err != nil && time.Since(answered) > podPatience:
+		case errors.Is(err, client.ErrOneAddress), err != nil && time.Since(answered) > podTimeout:
 			return fmt.Errorf("node %d stops unchecked: %w", node, err)
 		case err == nil:
 			answered = time.Now()

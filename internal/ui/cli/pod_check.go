@@ -60,10 +60,10 @@ func (c *releaseChange) check(cmd *cobra.Command, o *options) error {
 	}
 	var objection *client.Objection
 	var unknown error
-	for end := time.Now().Add(podPatience); time.Now().Before(end); {
+	for end := time.Now().Add(podTimeout); time.Now().Before(end); {
 		var view *client.Overview
 		if view, unknown = o.conclusiveView(cmd); unknown == nil {
-			if objection = c.judge(view); objection == nil {
+			if objection = c.evaluate(view); objection == nil {
 				cmd.Println("the cluster keeps its majorities")
 				return nil
 			}
@@ -89,7 +89,7 @@ func (c *releaseChange) check(cmd *cobra.Command, o *options) error {
 	return nil
 }
 
-func (c *releaseChange) judge(view *client.Overview) *client.Objection {
+func (c *releaseChange) evaluate(view *client.Overview) *client.Objection {
 	for _, id := range c.claims {
 		if !view.Has(id) {
 			return &client.Objection{Text: fmt.Sprintf("pod %d would get the volume of a node that is not in the cluster any more. "+

@@ -170,12 +170,12 @@ func schemaCheck(c *registryClient) *cobra.Command {
 		"fail if it is incompatible", Args: cobra.ExactArgs(2),
 		RunE: c.command(func(ctx context.Context, s *session, args []string) error {
 			body, err := f.body(args[1], s.in)
-			var verdict struct {
+			var result struct {
 				Compatible bool     `json:"is_compatible"`
 				Messages   []string `json:"messages"`
 			}
 			if err == nil {
-				err = c.call(ctx, "POST", "/compatibility"+subjectPath(args[0])+"/versions?verbose=true", body, &verdict)
+				err = c.call(ctx, "POST", "/compatibility"+subjectPath(args[0])+"/versions?verbose=true", body, &result)
 			}
 			if err != nil {
 				return err
@@ -184,10 +184,10 @@ func schemaCheck(c *registryClient) *cobra.Command {
 				s.note("there may have been nothing to compare with: " + err.Error())
 			}
 			lines := []string{"compatible"}
-			if !verdict.Compatible {
-				lines, err = verdict.Messages, fmt.Errorf("the schema is not compatible with %s", args[0])
+			if !result.Compatible {
+				lines, err = result.Messages, fmt.Errorf("the schema is not compatible with %s", args[0])
 			}
-			return errors.Join(err, s.print(verdict, func() { fmt.Fprintln(s.out, strings.Join(lines, "\n")) }))
+			return errors.Join(err, s.print(result, func() { fmt.Fprintln(s.out, strings.Join(lines, "\n")) }))
 		})})
 }
 

@@ -113,7 +113,7 @@ func serve(cfg *config.Node, initialUsers map[string]string, log *slog.Logger, s
 	if cfg.SecuresAnything() || super != nil {
 		defer reloadOnHangup(ctx, n)()
 	}
-	started := super.follow(n.Waiting, startPatience)
+	started := super.follow(n.Waiting, startupTimeout)
 	code, served := 0, false
 	select {
 	case <-n.Ready():

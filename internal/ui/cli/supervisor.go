@@ -15,7 +15,7 @@ import (
 // startupTimeout is how long a start may wait for other nodes before systemd is told that it has
 // succeeded. Otherwise a cluster could not be started node by node, and neither the machine's start
 // nor a package's installation would end while the other nodes are down.
-const startPatience = 30 * time.Second
+const startupTimeout = 30 * time.Second
 
 // supervisor reports the server's progress to the service manager that started it, if any: systemd with a
 // Type=notify unit, or another program that sets NOTIFY_SOCKET (sd_notify(3)).

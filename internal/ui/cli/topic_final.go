@@ -128,7 +128,7 @@ func topicTrim(o *options) *cobra.Command {
 	return cmd
 }
 
-func (s *session) showTrim(found client.Places) error {
+func (s *session) showTrim(found client.TopicPosition) error {
 	rows := []trimPlan{}
 	for _, p := range found.All {
 		rows = append(rows, trimPlan{trimRow{p.Partition, p.Log.Start}, p.At, p.At - p.Log.Start, p.Log.End})
@@ -142,7 +142,7 @@ func (s *session) showTrim(found client.Places) error {
 	}), errNotExecuted)
 }
 
-func (s *session) trim(ctx context.Context, found client.Places) error {
+func (s *session) trim(ctx context.Context, found client.TopicPosition) error {
 	at := kadm.Offsets{}
 	for _, p := range found.All {
 		at.AddOffset(found.Topic, p.Partition, p.At, -1)

@@ -10,7 +10,7 @@ import (
 )
 
 // checkMoves reports what is blocking reassignments and drains.
-func (o *Overview) judgeMoves(j *judge) {
+func (o *Overview) checkMoves(j *checker) {
 	if o.OneAddress() {
 		return
 	}
@@ -41,7 +41,7 @@ func (o *Overview) judgeMoves(j *judge) {
 		for _, topic := range a.topics {
 			cancel = append(cancel, "-t", topic)
 		}
-		j.note(remedy{advice + ", or keep the previous replicas:", cancel, ShowMoves, ""}, "%s for %s %s: %s",
+		j.note(suggestion{advice + ", or keep the previous replicas:", cancel, ShowMoves, ""}, "%s for %s %s: %s",
 			a.names.counted("move waits", "moves wait"), cause, nodesNamed(a.nodes), a.names)
 	}
 	waits(&down, "the return of", "Start what is down")
@@ -55,13 +55,13 @@ func (o *Overview) judgeMoves(j *judge) {
 		}
 	}
 	if copying > 0 && rate < math.MaxInt64 {
-		j.note(remedy{"A throttled reassignment never finishes if producers write faster than the throttle. To " +
+		j.note(suggestion{"A throttled reassignment never finishes if producers write faster than the throttle. To " +
 			"remove the throttle:", Action{"reassign", "throttle", "none"}, ShowMoves, ""},
 			"a throttle of %s a second is set while partitions move", Size(rate))
 	}
 	if i := slices.IndexFunc(o.nodes, func(n *Node) bool { return n.Draining && n.Replicas > 0 }); i >= 0 {
 		if stuck := placement.Stuck(o.BalanceState()); len(stuck) > 0 {
-			j.bad(remedy{placement.StuckAdvice + " Or keep the node:", Action{"cluster", "drain", fmt.Sprint(o.nodes[i].ID), "--cancel"}, ShowMoves, ""},
+			j.bad(suggestion{placement.StuckAdvice + " Or keep the node:", Action{"cluster", "drain", fmt.Sprint(o.nodes[i].ID), "--cancel"}, ShowMoves, ""},
 				"a node can't be drained: %s", stuck[0])
 		}
 	}
@@ -70,17 +70,17 @@ func (o *Overview) judgeMoves(j *judge) {
 // Obstacles returns the findings that can keep a node from being drained. stuck says that all its
 // partitions lack a majority, so that waiting does not help.
 func (o *Overview) Obstacles(node int32) (found []Finding, stuck bool) {
-	j := &judge{}
+	j := &checker{}
 	if o.headless {
-		o.judgeHeadless(j)
+		o.checkMetadataLeader(j)
 	}
 	for _, n := range o.nodes {
-		o.judgeTroubles(j, n)
+		o.checkReplicaFaults(j, n)
 	}
-	o.judgeLeaderless(j, o.census(node))
+	o.checkLeaderless(j, o.census(node))
 	own := *o
 	own.Moving = slices.DeleteFunc(slices.Clone(o.Moving), func(m Move) bool { return !slices.Contains(m.Replicas, node) })
-	own.judgeMoves(j)
+	own.checkMoves(j)
 	for i := range o.topics {
 		t := &o.topics[i]
 		for k := range t.Partitions {

@@ -32,7 +32,7 @@ func (o *Overview) number(name string) (least int64, known bool) {
 
 // checkDown reports an unreachable node. It asks the controller's own planner whether the node's replicas
 // have anywhere to go.
-func (o *Overview) judgeDown(j *judge, c *census, n *Node) {
+func (o *Overview) checkDown(j *checker, c *census, n *Node) {
 	canLeave := func(absent bool) bool {
 		s := o.BalanceState()
 		i := slices.Index(o.nodes, n)
@@ -43,7 +43,7 @@ func (o *Overview) judgeDown(j *judge, c *census, n *Node) {
 		return len(placement.Stuck(s)) == 0
 	}
 	id := fmt.Sprint(n.ID)
-	do := remedy{advice: "Start it again.", step: ShowNodes}
+	do := suggestion{advice: "Start it again.", step: ShowNodes}
 	needed := o.headless || slices.Contains(c.leaderless[nodesDown].nodes, n.ID) || slices.Contains(c.leaderless[cachedRecords].nodes, n.ID)
 	if !needed && o.upgraded() {
 		do.advice = "Start it again, with an empty data directory if its disk is lost. Its --peers must then name the " +
@@ -54,7 +54,7 @@ func (o *Overview) judgeDown(j *judge, c *census, n *Node) {
 	case needed:
 		do.advice += " The cluster needs this node's data: see below if it is lost."
 	case n.Replicas == 0:
-		do = remedy{do.advice + " If it is gone for good:", Action{"cluster", "remove", id, "--execute"}, RemoveNode, id}
+		do = suggestion{do.advice + " If it is gone for good:", Action{"cluster", "remove", id, "--execute"}, RemoveNode, id}
 	case !canLeave(false):
 		do.advice, do.action = do.advice+" No other node can take its replicas. So if it is gone for good, add a node, and then run:", retire
 	default:
@@ -68,7 +68,7 @@ func (o *Overview) judgeDown(j *judge, c *census, n *Node) {
 
 // checkMetadataLeader reports a metadata quorum without a leader. Only a leader lists the voters, so the
 // check assumes their usual number.
-func (o *Overview) judgeHeadless(j *judge) {
+func (o *Overview) checkMetadataLeader(j *checker) {
 	up, down := o.ids(true), o.ids(false)
 	advice := "A majority of nodes is up, so they should elect one within seconds. If this persists, start the others, " +
 		"and check the network and the nodes' logs."
@@ -82,5 +82,5 @@ func (o *Overview) judgeHeadless(j *judge) {
 		advice = fmt.Sprintf("It has no majority without %s: start what is down, with its data. Only if that is lost for good, stop all nodes, and "+
 			"see on the machine of node %d what would be lost. Then repeat this with --execute, and start the survivors: %s", nodesNamed(down), up[0], command)
 	}
-	j.bad(remedy{advice: advice, step: ShowNodes}, "the cluster's metadata has no leader, and nothing can be created or changed")
+	j.bad(suggestion{advice: advice, step: ShowNodes}, "the cluster's metadata has no leader, and nothing can be created or changed")
 }

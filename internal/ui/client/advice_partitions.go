@@ -79,7 +79,7 @@ func without(nodes, except []int32) []int32 {
 func (o *Overview) outage(topic string, p *kmsg.MetadataResponseTopicPartition) (outage, []int32) {
 	v, m := o.voteless(topic, p.Partition, p.Replicas), o.move(topic, p.Partition)
 	says := func(cause adminapi.Cause) bool {
-		return slices.ContainsFunc(p.Replicas, func(id int32) bool { return o.troubles.causes[replicaOn{id, topic, p.Partition}] == cause })
+		return slices.ContainsFunc(p.Replicas, func(id int32) bool { return o.replicaFaults.causes[replicaOn{id, topic, p.Partition}] == cause })
 	}
 	majority := hasMajority(p.Replicas, m, v.all())
 	switch {
@@ -116,7 +116,7 @@ func (o *Overview) grows(topic string, p *kmsg.MetadataResponseTopicPartition) b
 	if len(p.Replicas)-len(m.Adding) >= 3 {
 		return false
 	}
-	return len(p.Replicas)-len(m.Removing) >= 3 || o.troubles.causes[replicaOn{p.Leader, topic, p.Partition}] == adminapi.Regrowing && len(o.takers()) >= 3
+	return len(p.Replicas)-len(m.Removing) >= 3 || o.replicaFaults.causes[replicaOn{p.Leader, topic, p.Partition}] == adminapi.Regrowing && len(o.takers()) >= 3
 }
 
 // takers returns the nodes that can get replicas.
@@ -151,7 +151,7 @@ func (o *Overview) census(node int32) *census {
 			}
 			for _, id := range missing {
 				to := &c.catchUp
-				if v := o.voteless(*t.Topic, p.Partition, []int32{id}); len(v.down)+len(v.closed) > 0 || o.node(id).Sick != nil {
+				if v := o.voteless(*t.Topic, p.Partition, []int32{id}); len(v.down)+len(v.closed) > 0 || o.node(id).Degraded != nil {
 					to = &c.absent
 				} else if o.node(id).full() != "" {
 					to = &c.full
@@ -168,20 +168,20 @@ func (o *Overview) census(node int32) *census {
 	return c
 }
 
-func (o *Overview) judgeLeaderless(j *judge, c *census) {
+func (o *Overview) checkLeaderless(j *checker, c *census) {
 	for why := range outages {
 		if why == nodesDown && !o.headless {
 			for _, key := range slices.Sorted(maps.Keys(c.byDown)) {
-				o.judgeOutage(j, why, c.byDown[key])
+				o.checkOutage(j, why, c.byDown[key])
 			}
 		} else if a := &c.leaderless[why]; len(a.names) > 0 {
-			o.judgeOutage(j, why, a)
+			o.checkOutage(j, why, a)
 		}
 	}
 }
 
 // checkOutage adds one fault for all partitions that are leaderless for the same reason.
-func (o *Overview) judgeOutage(j *judge, why outage, a *affected) {
+func (o *Overview) checkOutage(j *checker, why outage, a *affected) {
 	a.names.usersFirst()
 	nodes, do := nodesNamed(a.nodes), forPartitions("", a.names)
 	switch why {
@@ -205,7 +205,7 @@ func (o *Overview) judgeOutage(j *judge, why outage, a *affected) {
 	default:
 		do.advice = "Enough of their nodes are up, so they should elect one within seconds. If this persists, check " +
 			"the network between the nodes, and look at their logs."
-		if o.troubles.recovering() {
+		if o.replicaFaults.recovering() {
 			do.advice = "Partitions that are being recovered get their leaders when that ends: see above."
 		}
 	}
@@ -214,7 +214,7 @@ func (o *Overview) judgeOutage(j *judge, why outage, a *affected) {
 
 // offerUnclean suggests an unclean election for partitions that have lost their majority, if the cluster
 // would accept it. The command must not cover partitions that have a safer fix.
-func (o *Overview) offerUnclean(do *remedy, a *affected, condition string) {
+func (o *Overview) offerUnclean(do *suggestion, a *affected, condition string) {
 	if o.headless || !o.upgraded() {
 		return
 	}
@@ -245,10 +245,10 @@ func (c *census) growth() string {
 	return fmt.Sprintf("%s still getting more replicas: %s", c.growing.counted("partition is", "partitions are"), c.growing)
 }
 
-func (c *census) judgeLacking(j *judge) {
+func (c *census) checkUnderReplicated(j *checker) {
 	if len(c.growing) > 0 {
 		c.growing.usersFirst()
-		j.note(remedy{"Wait before you stop a node:", Action{"cluster", "restart-ready", "--wait"}, ShowMoves, ""}, "%s", c.growth())
+		j.note(suggestion{"Wait before you stop a node:", Action{"cluster", "restart-ready", "--wait"}, ShowMoves, ""}, "%s", c.growth())
 	}
 	names := c.lacking.names
 	if len(names) == 0 {
@@ -262,14 +262,14 @@ func (c *census) judgeLacking(j *judge) {
 	case len(c.full.nodes) > 0:
 		do.advice = fmt.Sprintf("They wait for space on %s. Stop no other node meanwhile.", nodesNamed(c.full.nodes))
 	case len(c.catchUp.nodes) > 0:
-		do = remedy{"Replicas are catching up. Wait before you stop another node:", Action{"cluster", "restart-ready", "--wait"}, ShowNodes, ""}
+		do = suggestion{"Replicas are catching up. Wait before you stop another node:", Action{"cluster", "restart-ready", "--wait"}, ShowNodes, ""}
 	}
 	j.bad(do, "%s a replica: %s", names.counted("partition lacks", "partitions lack"), names)
 }
 
 // checkReplicationFactor advises three replicas if there are nodes for them. It never advises two, because
 // such a partition stops when either node does.
-func (o *Overview) judgeFew(j *judge, topics Named) {
+func (o *Overview) checkReplicationFactor(j *checker, topics Named) {
 	takers := o.takers()
 	if len(topics) == 0 || len(takers) < 3 {
 		return
@@ -278,6 +278,6 @@ func (o *Overview) judgeFew(j *judge, topics Named) {
 	if len(takers) < len(o.nodes) {
 		plan = append(plan, "--to", List(takers))
 	}
-	j.note(remedy{"Increase their replication factor:", append(plan, "|", "chronik", "reassign", "start", "--plan", "-", "--wait"), AddReplicas, topics[0]},
+	j.note(suggestion{"Increase their replication factor:", append(plan, "|", "chronik", "reassign", "start", "--plan", "-", "--wait"), AddReplicas, topics[0]},
 		"%s fewer than 3 replicas, and can't be used while a node is down: %s", topics.counted("topic has", "topics have"), topics)
 }

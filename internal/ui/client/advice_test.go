@@ -17,9 +17,9 @@ func twoDown() *Overview {
 		return kmsg.MetadataResponseTopic{Topic: &name, Partitions: []kmsg.MetadataResponseTopicPartition{{Leader: -1, Replicas: []int32{node}}}}
 	}
 	return &Overview{
-		nodes:    []*Node{{ID: 1, Up: true}, {ID: 2, Up: true}, {ID: 3, Up: true}, {ID: 4, Replicas: 1}, {ID: 5, Replicas: 1}},
-		topics:   []kmsg.MetadataResponseTopic{on("a", 4), on("b", 5)},
-		troubles: troubles{byNode: map[int32][]adminapi.Trouble{1: nil, 2: nil, 3: nil}},
+		nodes:         []*Node{{ID: 1, Up: true}, {ID: 2, Up: true}, {ID: 3, Up: true}, {ID: 4, Replicas: 1}, {ID: 5, Replicas: 1}},
+		topics:        []kmsg.MetadataResponseTopic{on("a", 4), on("b", 5)},
+		replicaFaults: replicaFaults{byNode: map[int32][]adminapi.Trouble{1: nil, 2: nil, 3: nil}},
 	}
 }
 
@@ -56,8 +56,8 @@ func TestAClaimIsShownWithThePartitionsThatTheUserSees(t *testing.T) {
 func TestEachReasonOfWaitingLettersHasItsOwnPartitions(t *testing.T) {
 	o := twoDown()
 	for i, topic := range strings.Fields("a b a a a b b") {
-		o.troubles.byNode[1] = append(o.troubles.byNode[1],
-			adminapi.Trouble{Cause: adminapi.LettersWait, Topic: topic, Partitions: []int32{0}, Detail: fmt.Sprint("reason ", i)})
+		o.replicaFaults.byNode[1] = append(o.replicaFaults.byNode[1],
+			adminapi.Trouble{Cause: adminapi.DeadLettersBlocked, Topic: topic, Partitions: []int32{0}, Detail: fmt.Sprint("reason ", i)})
 	}
 	got := fmt.Sprint(o.Report().Findings)
 	for _, want := range []string{"of a-0 (reason 0)", "of b-0 (reason 1)", "of a-0 (reason 4)", "of b-0 (for further reasons"} {

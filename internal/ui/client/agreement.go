@@ -83,7 +83,7 @@ func (o *Overview) Avoids(node int32) bool {
 	return slices.Contains(metadata.Avoided(o.agreement.gaps), node)
 }
 
-func (a *agreement) judgeListeners(j *judge) {
+func (a *agreement) checkListeners(j *checker) {
 	for _, g := range a.gaps {
 		say, meanwhile := j.note, ""
 		if g.Common() {
@@ -95,18 +95,18 @@ func (a *agreement) judgeListeners(j *judge) {
 		setting := fmt.Sprintf("--kafka-addr '%s://HOST:PORT?name=%s'", cmp.Or(strings.ToLower(g.Protocol), "PROTOCOL"), g.Listener)
 		if len(g.Lacking) > 0 {
 			advice := fmt.Sprintf("Restart %s with an additional %s, or remove the listener from all nodes.%s", nodesNamed(g.Lacking), setting, meanwhile)
-			say(remedy{advice: advice, step: ShowNodes}, "the listener %s of %s is missing on %s, so its clients can't use partitions that are led there",
+			say(suggestion{advice: advice, step: ShowNodes}, "the listener %s of %s is missing on %s, so its clients can't use partitions that are led there",
 				g.Listener, nodesNamed(g.Serving), nodesNamed(g.Lacking))
 		}
 		if len(g.Differing) > 0 {
 			advice := fmt.Sprintf("Restart %s with %s for that listener.%s", nodesNamed(g.Differing), setting, meanwhile)
-			j.bad(remedy{advice: advice, step: ShowNodes}, "the listener %s has the protocol %s on %s, and another one on %s",
+			j.bad(suggestion{advice: advice, step: ShowNodes}, "the listener %s has the protocol %s on %s, and another one on %s",
 				g.Listener, g.Protocol, nodesNamed(g.Serving), nodesNamed(g.Differing))
 		}
 	}
 }
 
-func (a *agreement) judgeConfigs(j *judge, nodes []*Node) {
+func (a *agreement) checkConfigs(j *checker, nodes []*Node) {
 	for _, name := range compared {
 		var values []string
 		with := map[string][]int32{}
@@ -127,7 +127,7 @@ func (a *agreement) judgeConfigs(j *judge, nodes []*Node) {
 		if slices.Contains(config.AccessConfigs, name) {
 			say = j.bad
 		}
-		say(remedy{advice: "Set the same value on all nodes; otherwise behaviour depends on which node serves a client.", step: ShowNodes},
+		say(suggestion{advice: "Set the same value on all nodes; otherwise behaviour depends on which node serves a client.", step: ShowNodes},
 			"the nodes differ in %s: %s", name, strings.Join(values, "; "))
 	}
 }

@@ -46,7 +46,7 @@ func (s *Cluster) Audit(ctx context.Context) (*Audit, error) {
 	a, super := &Audit{Findings: []Finding{}}, map[auth.Principal]bool{}
 	modes := map[string][]int32{}
 	for _, n := range o.nodes {
-		if !n.Sound() {
+		if !n.Healthy() {
 			a.Note("Run the command again when it is back.", "node %d can't be reached, and was not audited", n.ID)
 			continue
 		}
@@ -71,7 +71,7 @@ func (s *Cluster) Audit(ctx context.Context) (*Audit, error) {
 	}
 	a.Cluster, a.SuperUsers = o.cluster, slices.Sorted(maps.Keys(super))
 	a.permissions(modes)
-	if err := a.letters(ctx, s); err != nil {
+	if err := a.deadLetters(ctx, s); err != nil {
 		return nil, err
 	}
 	return a, nil

@@ -46,8 +46,8 @@ func (o *Overview) Claim(node int32) (_ adminapi.Claim, waits bool) {
 }
 
 // checkClaim adds the finding about a node that is waiting to rejoin with an empty disk.
-func judgeClaim(j *judge, c adminapi.Claim) {
-	do := remedy{advice: "If the old disk is only unmounted, stop the node and mount it. Start all other nodes.", step: ShowNodes}
+func checkClaim(j *checker, c adminapi.Claim) {
+	do := suggestion{advice: "If the old disk is only unmounted, stop the node and mount it. Start all other nodes.", step: ShowNodes}
 	if c.Needed > 0 {
 		do.advice += " If the disk is lost and this persists, abandon it, which loses the records that existed only there:"
 		do.action = Action{"cluster", "abandon-disk", fmt.Sprint(c.Node), "--execute"}

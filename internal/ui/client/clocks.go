@@ -13,19 +13,19 @@ const reportedSkew = 5 * time.Second
 
 // checkClocks reports clock skew and postponed deletion. The latter is only a note, because it also
 // follows every downtime of more than a day.
-func (o *Overview) checkClocks(j *judge) {
+func (o *Overview) checkClocks(j *checker) {
 	for _, c := range o.health.Clocks {
 		problem, advice := describeSkew(c, o.health.Node)
 		switch {
 		case c.Wrong:
-			j.bad(remedy{advice: advice, step: ShowNodes}, "%s", problem)
+			j.bad(suggestion{advice: advice, step: ShowNodes}, "%s", problem)
 		case wholeSeconds(c.SkewMillis) >= reportedSkew:
-			j.note(remedy{advice: advice, step: ShowNodes}, "%s", problem)
+			j.note(suggestion{advice: advice, step: ShowNodes}, "%s", problem)
 		}
 		if c.PostponedMillis > 0 {
 			advice := fmt.Sprintf("If the clock is wrong, set it now: deletion by age and offset expiry resume in %v. The broker config %s sets that delay.",
 				wholeSeconds(c.PostponedMillis), config.ClockJumpDelay)
-			j.note(remedy{advice: advice, step: ShowNodes}, "the clock of node %d has jumped ahead by more than a day, or the node was down that long", c.Node)
+			j.note(suggestion{advice: advice, step: ShowNodes}, "the clock of node %d has jumped ahead by more than a day, or the node was down that long", c.Node)
 		}
 	}
 }

@@ -14,7 +14,7 @@ func TestTheStatusReportsClocks(t *testing.T) {
 		"the clock of node 3 has jumped":             {Node: 3, PostponedMillis: 1000},
 	} {
 		o := &Overview{health: adminapi.Health{Node: 1, Clocks: []adminapi.Clock{{Node: 1}, {Node: 2, SkewMillis: 900}, c}}}
-		var j judge
+		var j checker
 		o.checkClocks(&j)
 		if len(j.found) != 1 || !strings.Contains(j.found[0].What, want) || j.found[0].Bad != c.Wrong {
 			t.Errorf("got %+v, want %q", j.found, want)

@@ -34,7 +34,7 @@ func (o *Overview) damage() string {
 // lastIntact names the corrupt partitions whose only intact replica is on a node, or on any node if it is
 // -1. Replicas of an earlier release do not count as intact: if they are corrupt too, a wait for the
 // repair would never end.
-func (o *Overview) lastSound(node int32) (names Named) {
+func (o *Overview) lastIntact(node int32) (names Named) {
 	damaged := map[record.TopicPartition][]int32{}
 	for _, n := range o.nodes {
 		for _, t := range o.held[n.ID] {
@@ -50,16 +50,16 @@ func (o *Overview) lastSound(node int32) (names Named) {
 		t := &o.topics[i]
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
-			var sound []int32
+			var healthy []int32
 			repairs := false
 			for _, id := range p.ISR {
 				if slices.Contains(damaged[record.TopicPartition{Topic: *t.Topic, Partition: p.Partition}], id) {
 					repairs = true
 				} else if slices.Contains(o.reportsDamage, id) {
-					sound = append(sound, id)
+					healthy = append(healthy, id)
 				}
 			}
-			if repairs && len(sound) == 1 && (node < 0 || sound[0] == node) {
+			if repairs && len(healthy) == 1 && (node < 0 || healthy[0] == node) {
 				names = append(names, PartitionName(*t.Topic, p.Partition))
 			}
 		}

@@ -13,18 +13,18 @@ import (
 
 func TestTheLastSoundReplicaStaysForTheRepair(t *testing.T) {
 	type replica struct{ damaged, oldRelease, removed, adding bool }
-	sound, damaged := replica{}, replica{damaged: true}
+	healthy, damaged := replica{}, replica{damaged: true}
 	for name, c := range map[string]struct {
 		replicas []replica // on nodes 0, 1 ...
 		wait     []int32
 	}{
-		"one is sound":                   {[]replica{damaged, sound, damaged}, []int32{-1, 1}},
-		"two are sound":                  {[]replica{damaged, sound, sound}, nil},
+		"one is sound":                   {[]replica{damaged, healthy, damaged}, []int32{-1, 1}},
+		"two are sound":                  {[]replica{damaged, healthy, healthy}, nil},
 		"none is sound":                  {[]replica{damaged, damaged, damaged}, nil},
 		"an earlier release may be":      {[]replica{damaged, damaged, {oldRelease: true}}, nil},
 		"the sound one is being added":   {[]replica{damaged, {adding: true}}, nil},
 		"the sound one has been removed": {[]replica{damaged, {removed: true}}, nil},
-		"only a removed one is damaged":  {[]replica{sound, {damaged: true, removed: true}}, nil},
+		"only a removed one is damaged":  {[]replica{healthy, {damaged: true, removed: true}}, nil},
 	} {
 		of := record.TopicPartition{Topic: "orders"}
 		o := &Overview{bytes: map[record.TopicPartition]int64{}, changing: map[record.TopicPartition][]int32{}}

@@ -105,17 +105,17 @@ const lateMirror = 5 * time.Minute
 
 // Findings returns what an operator should know about the link.
 func (l Link) Findings() []Finding {
-	j := &judge{}
-	l.judge(j)
+	j := &checker{}
+	l.check(j)
 	for _, note := range l.Notes {
-		j.note(remedy{}, "%s", note)
+		j.note(suggestion{}, "%s", note)
 	}
 	return j.found
 }
 
-func (l Link) judge(j *judge) {
+func (l Link) check(j *checker) {
 	for _, p := range l.Problems {
-		j.bad(remedy{}, "link %s: %s", l.Name, p)
+		j.bad(suggestion{}, "link %s: %s", l.Name, p)
 	}
 	var failed, late, missed []adminapi.MirrorStatus
 	for _, m := range l.Mirrors {
@@ -136,15 +136,15 @@ func (l Link) judge(j *judge) {
 		return fmt.Sprintf("link %s: the mirror %s", l.Name, all[0].Name)
 	}
 	if len(failed) > 0 {
-		j.bad(remedy{advice: "Its records stay readable. Delete the topic to mirror it again, or keep it with chronik " +
+		j.bad(suggestion{advice: "Its records stay readable. Delete the topic to mirror it again, or keep it with chronik " +
 			"link promote --force."}, "%s has failed: %s", which(failed), failed[0].Failure)
 	}
 	if len(late) > 0 {
-		j.bad(remedy{advice: cmp.Or(late[0].Waits,
+		j.bad(suggestion{advice: cmp.Or(late[0].Waits,
 			"Lag is expected during the initial copy. Otherwise check the network and the link's rate limit.")},
 			"%s lags by %v", which(late), LagTime(late[0].Progress))
 	}
 	if len(missed) > 0 {
-		j.note(remedy{}, "%s has missed %d offsets, which the source deleted before they were copied", which(missed), missed[0].Missed)
+		j.note(suggestion{}, "%s has missed %d offsets, which the source deleted before they were copied", which(missed), missed[0].Missed)
 	}
 }

@@ -55,7 +55,7 @@ type Overview struct {
 	held map[int32][]kmsg.DescribeLogDirsResponseDirTopic
 	// reportsDamage has the nodes that mark corrupt replicas in held. Earlier releases do not.
 	reportsDamage []int32
-	troubles      troubles
+	replicaFaults replicaFaults
 	// silent has the nodes that are up and have failed to describe their disks.
 	silent []int32
 	// noConfigs has the nodes that are up and have failed to describe their configs.
@@ -81,10 +81,10 @@ type Node struct {
 	Leads    int    `json:"leads"`
 	Replicas int    `json:"replicas"`
 	Draining bool   `json:"draining"`
-	// Sick is nil unless the node is degraded. CutOff means that it is network-partitioned: it is not Up,
+	// Degraded is nil unless the node is degraded. CutOff means that it is network-partitioned: it is not Up,
 	// but responds to clients (Diagnose).
-	Sick   *adminapi.Sickness `json:"sick,omitempty"`
-	CutOff bool               `json:"cut_off,omitempty"`
+	Degraded *adminapi.Degradation `json:"sick,omitempty"`
+	CutOff   bool                  `json:"cut_off,omitempty"`
 	// DiskSize and DiskFree are in bytes, 0 if unknown.
 	DiskSize int64  `json:"disk_size_bytes"`
 	DiskFree int64  `json:"disk_free_bytes"`
@@ -99,9 +99,9 @@ func (n *Node) State() string {
 		return "cut-off"
 	case !n.Up:
 		return "down"
-	case n.Sick != nil && n.Sick.ProbationMillis > 0:
+	case n.Degraded != nil && n.Degraded.ProbationMillis > 0:
 		return "recovering"
-	case n.Sick != nil:
+	case n.Degraded != nil:
 		return "sick"
 	case n.Draining && n.Replicas == 0:
 		return "empty"
@@ -288,7 +288,7 @@ func (s *Cluster) ListNodes(ctx context.Context, o *Overview) error {
 	if err != nil {
 		return err
 	}
-	resp = s.fromSoundNode(ctx, resp)
+	resp = s.fromHealthyNode(ctx, resp)
 	o.cluster = resp.ClusterID
 	o.agreement.addGaps(resp)
 	for _, b := range resp.Brokers {
@@ -403,7 +403,7 @@ func (o *Overview) addDisks(shards []kgo.ResponseShard) {
 		if adminapi.Has(&resp.UnknownTags, adminapi.DamagedTag) {
 			o.reportsDamage = append(o.reportsDamage, n.ID)
 		}
-		o.troubles.add(n.ID, resp)
+		o.replicaFaults.add(n.ID, resp)
 		for _, d := range resp.Dirs {
 			n.dir = d.Dir
 			n.DiskSize, n.DiskFree = n.DiskSize+max(0, d.TotalBytes), n.DiskFree+max(0, d.UsableBytes)
@@ -453,7 +453,7 @@ func PartitionName(topic string, partition int32) string {
 func (s *Cluster) listNodeConfigs(ctx context.Context, o *Overview) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for _, n := range o.nodes {
-		if n.Sound() {
+		if n.Healthy() {
 			req.Resources = append(req.Resources,
 				kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(n.ID),
 					ConfigNames: append([]string{config.Drain, config.PartitionBalance, config.NodeVersion, config.AuthorizerClass,
@@ -497,7 +497,7 @@ func (o *Overview) addNodeConfigs(shards []kgo.ResponseShard) {
 		}
 	}
 	for _, n := range o.nodes {
-		if n.Sound() && !answered[fmt.Sprint(n.ID)] {
+		if n.Healthy() && !answered[fmt.Sprint(n.ID)] {
 			o.noConfigs = append(o.noConfigs, n.ID)
 		}
 	}

@@ -177,7 +177,7 @@ func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err e
 			return fmt.Sprintf("node %d can't be reached", n.ID), nil, nil
 		}
 		// Without a node the caller may be a startup probe, which must not wait for a degraded node.
-		if node >= 0 && n.ID != node && n.Sick != nil && n.Sick.ProbationMillis == 0 {
+		if node >= 0 && n.ID != node && n.Degraded != nil && n.Degraded.ProbationMillis == 0 {
 			return fmt.Sprintf("node %d is degraded", n.ID), nil, nil
 		}
 	}
@@ -204,10 +204,10 @@ func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err e
 	if c := o.census(node); len(c.growing) > 0 {
 		return c.growth(), nil, nil
 	}
-	if last := o.lastSound(node); len(last) > 0 {
+	if last := o.lastIntact(node); len(last) > 0 {
 		return fmt.Sprintf("%s being repaired from the only intact replica: %s", last.counted("partition is", "partitions are"), last), nil, nil
 	}
-	for _, s := range o.health.Sick {
+	for _, s := range o.health.Degraded {
 		if node < 0 && s.ProbationMillis == 0 {
 			remarks = append(remarks, fmt.Sprintf("node %d is degraded: if you stop another node, clients depend on it again", s.Node))
 		}

@@ -14,7 +14,7 @@ import (
 )
 
 // PartitionPosition is a position in one partition.
-type Place struct {
+type PartitionPosition struct {
 	Partition int32
 	Log       Extent
 	At        int64
@@ -23,46 +23,46 @@ type Place struct {
 
 // Safe reports whether a command can delete or skip everything before the resolved offset without doing
 // harm if the position was a mistake.
-func (p Place) Safe() bool { return p.Inside || p.Log.Start == p.Log.End }
+func (p PartitionPosition) Safe() bool { return p.Inside || p.Log.Start == p.Log.End }
 
 // TopicPosition is one position in all partitions of a topic, in order.
-type Places struct {
+type TopicPosition struct {
 	Topic, Text string
 	Pos         Position
-	All         []Place
+	All         []PartitionPosition
 }
 
 // Resolve looks up a position in the given partitions of a topic, or in all of them. It returns an
 // error if a log that has records ends before the position: a command that deletes or skips records
 // must not mistake a wrong number for "all records".
-func (s *Cluster) Resolve(ctx context.Context, topic, text string, partitions []int32) (Places, error) {
+func (s *Cluster) Resolve(ctx context.Context, topic, text string, partitions []int32) (TopicPosition, error) {
 	found, err := s.Lookup(ctx, topic, text, partitions)
 	if err != nil {
-		return Places{}, err
+		return TopicPosition{}, err
 	}
-	return found, found.Check(Place.Safe)
+	return found, found.Check(PartitionPosition.Safe)
 }
 
 // Lookup is resolve without the check for positions beyond the end of a log. An offset that can't
 // be looked up is an error.
-func (s *Cluster) Lookup(ctx context.Context, topic, text string, partitions []int32) (Places, error) {
+func (s *Cluster) Lookup(ctx context.Context, topic, text string, partitions []int32) (TopicPosition, error) {
 	now := s.now()
 	pos, err := ParsePosition(text, now)
 	if err != nil {
-		return Places{}, err
+		return TopicPosition{}, err
 	}
 	if s.Zone == nil {
 		s.Note(pos.ZoneNote())
 	}
 	starts, err := offsets(ctx, topic, only(partitions, s.Admin.ListStartOffsets))
 	if err != nil {
-		return Places{}, err
+		return TopicPosition{}, err
 	}
 	// Look up the ends before the offsets by time: a record that is written in between then lies
 	// behind the end, and is left alone.
 	ends, err := offsets(ctx, topic, only(partitions, s.Admin.ListEndOffsets))
 	if err != nil {
-		return Places{}, err
+		return TopicPosition{}, err
 	}
 	later := ends
 	if pos.IsTime() {
@@ -70,14 +70,14 @@ func (s *Cluster) Lookup(ctx context.Context, topic, text string, partitions []i
 			return s.Admin.ListOffsetsAfterMilli(ctx, pos.Milli(), topics...)
 		}))
 		if err != nil {
-			return Places{}, err
+			return TopicPosition{}, err
 		}
 	}
 	if len(partitions) == 0 {
 		partitions = slices.Collect(maps.Keys(starts))
 	}
 	partitions = slices.Compact(slices.Sorted(slices.Values(partitions)))
-	out := Places{Topic: topic, Text: text, Pos: pos}
+	out := TopicPosition{Topic: topic, Text: text, Pos: pos}
 	var errs []error
 	for _, p := range partitions {
 		start, ok := starts[p]
@@ -101,7 +101,7 @@ func (s *Cluster) Lookup(ctx context.Context, topic, text string, partitions []i
 		if after.Timestamp < 0 { // no record is that late; the client returns the end of the log then
 			after.Offset = -1
 		}
-		found := Place{Partition: p, Log: Extent{Start: start.Offset, End: end.Offset}}
+		found := PartitionPosition{Partition: p, Log: Extent{Start: start.Offset, End: end.Offset}}
 		found.At, found.Inside = pos.In(found.Log, after.Offset, now)
 		out.All = append(out.All, found)
 	}
@@ -155,7 +155,7 @@ const maxNamed = 5
 
 // Check returns an error unless every partition is fine and at least one contains the position. The
 // error suggests the position that the user probably meant.
-func (f Places) Check(fine func(Place) bool) error {
+func (f TopicPosition) Check(fine func(PartitionPosition) bool) error {
 	var ends, having []string
 	bad, early := false, len(f.All) > 0
 	for _, p := range f.All {

@@ -110,13 +110,13 @@ func TestPositionsOutsideTheLogSayWhatWasMeant(t *testing.T) {
 			t.Errorf("%s: %v", tc.text, err)
 			continue
 		}
-		f := Places{Topic: "t", Text: tc.text, Pos: p}
+		f := TopicPosition{Topic: "t", Text: tc.text, Pos: p}
 		for i, log := range tc.logs {
-			at := Place{Partition: int32(i), Log: log}
+			at := PartitionPosition{Partition: int32(i), Log: log}
 			at.At, at.Inside = p.In(log, tc.later, now)
 			f.All = append(f.All, at)
 		}
-		err = f.Check(Place.Safe)
+		err = f.Check(PartitionPosition.Safe)
 		if tc.says == "" && err != nil || tc.says != "" && (err == nil || !strings.Contains(err.Error(), tc.says)) {
 			t.Errorf("%s in %v: %v; want %q", tc.text, tc.logs, err, tc.says)
 		}

@@ -75,21 +75,23 @@ func (f Finding) WithFlags(flags []string) Finding {
 }
 
 // checker collects findings.
-type judge struct{ found []Finding }
+type checker struct{ found []Finding }
 
 // bad adds a fault, and note a remark.
-func (j *judge) bad(do remedy, what string, args ...any) { j.add(true, do, fmt.Sprintf(what, args...)) }
-func (j *judge) note(do remedy, what string, args ...any) {
+func (j *checker) bad(do suggestion, what string, args ...any) {
+	j.add(true, do, fmt.Sprintf(what, args...))
+}
+func (j *checker) note(do suggestion, what string, args ...any) {
 	j.add(false, do, fmt.Sprintf(what, args...))
 }
 
-func (j *judge) add(bad bool, do remedy, what string) {
+func (j *checker) add(bad bool, do suggestion, what string) {
 	text := strings.TrimSpace(do.advice + " " + do.action.String())
 	j.found = append(j.found, Finding{Bad: bad, What: what, Do: text, Advice: do.advice, Action: do.action, Step: do.step, Of: do.of})
 }
 
 // suggestion is an action or advice that solves the problem of a finding.
-type remedy struct {
+type suggestion struct {
 	advice string
 	action Action
 	step   Step
@@ -97,17 +99,17 @@ type remedy struct {
 }
 
 // forPartitions returns an advice that leads to the topic of the first of some partitions.
-func forPartitions(advice string, partitions Named) remedy {
+func forPartitions(advice string, partitions Named) suggestion {
 	topic := partitions[0][:strings.LastIndexByte(partitions[0], '-')]
-	return remedy{advice: advice, step: ShowPartitions, of: topic}
+	return suggestion{advice: advice, step: ShowPartitions, of: topic}
 }
 
 // forDisk returns an advice that leads to the retention of the largest topic on a node's disk.
-func (o *Overview) forDisk(advice string, node int32) remedy {
+func (o *Overview) forDisk(advice string, node int32) suggestion {
 	if topic := o.largest(node); topic != "" {
-		return remedy{advice: advice + " The largest topic there is " + topic + ".", step: LowerRetention, of: topic}
+		return suggestion{advice: advice + " The largest topic there is " + topic + ".", step: LowerRetention, of: topic}
 	}
-	return remedy{advice: advice, step: ShowNodes}
+	return suggestion{advice: advice, step: ShowNodes}
 }
 
 // Report is the answer of chronik cluster status.
@@ -160,73 +162,73 @@ const freeSpace = "Lower the retention of topics (chronik topic alter TOPIC --se
 // Report evaluates the health of the cluster.
 func (o *Overview) Report() *Report {
 	r := &Report{Cluster: o.cluster, Nodes: o.nodes, Moving: len(o.Moving), Findings: []Finding{}}
-	j := &judge{found: r.Findings}
+	j := &checker{found: r.Findings}
 	c, up := o.census(-1), len(o.ids(true))
 	r.Partitions, r.Leaderless, r.UnderReplicated = c.partitions, c.withoutLeader(), len(c.lacking.names)
 	for _, n := range o.nodes {
 		if n.Up {
-			o.judgeTroubles(j, n)
+			o.checkReplicaFaults(j, n)
 		} else if claim, waits := o.Claim(n.ID); waits {
-			judgeClaim(j, claim)
+			checkClaim(j, claim)
 		} else if n.CutOff {
-			judgeCutOff(j, n)
+			checkPartitioned(j, n)
 		} else {
-			o.judgeDown(j, c, n)
+			o.checkDown(j, c, n)
 		}
 	}
-	o.judgeSick(j)
+	o.checkDegraded(j)
 	o.checkClocks(j)
-	o.judgeLeaderless(j, c)
-	c.judgeLacking(j)
+	o.checkLeaderless(j, c)
+	c.checkUnderReplicated(j)
 	if what := o.damage(); what != "" {
-		j.bad(remedy{advice: damageAdvice, step: ShowNodes}, "%s", what)
+		j.bad(suggestion{advice: damageAdvice, step: ShowNodes}, "%s", what)
 	}
-	o.judgeDisks(j)
+	o.checkDisks(j)
 	r.Bucket = o.bucket
-	r.Bucket.judge(j)
+	r.Bucket.check(j)
 	r.Links = o.links
 	for _, l := range r.Links {
-		l.judge(j)
+		l.check(j)
 	}
-	o.judgeVersions(j)
-	o.judgeRacks(j)
-	o.agreement.judgeListeners(j)
-	o.agreement.judgeConfigs(j, o.nodes)
+	o.checkVersions(j)
+	o.checkRacks(j)
+	o.agreement.checkListeners(j)
+	o.agreement.checkConfigs(j, o.nodes)
 	if n := len(o.quorum); n == 2 || n > 0 && n < min(3, up) {
 		advice := "Add nodes: the quorum grows to three voters automatically when a third node joins."
 		if len(o.takers()) >= 3 {
 			advice = "More nodes become voters within seconds."
 		}
-		j.note(remedy{advice: advice}, "the metadata quorum has %d voters, so nothing can be created or changed while "+
+		j.note(suggestion{advice: advice}, "the metadata quorum has %d voters, so nothing can be created or changed while "+
 			"one of them is down", n)
 	}
 	if o.headless {
-		o.judgeHeadless(j)
+		o.checkMetadataLeader(j)
 	}
 	for _, n := range o.nodes {
 		if changes := o.undecided[n.ID]; changes != "" {
-			j.note(remedy{advice: "That is decided when the metadata has a leader again."},
+			j.note(suggestion{advice: "That is decided when the metadata has a leader again."},
 				"node %d has changes in its log that may still take effect, although their clients received a timeout: %s", n.ID, changes)
 		}
 	}
 	if slices.Contains(o.quorum, removedNode) {
-		j.note(remedy{advice: "Wait before you stop another node:", action: Action{"cluster", "restart-ready", "--wait"}}, removedVoter)
+		j.note(suggestion{advice: "Wait before you stop another node:", action: Action{"cluster", "restart-ready", "--wait"}}, removedVoter)
 	}
-	if lagging := without(o.lagging, append(o.unsound(), removedNode)); len(lagging) > 0 {
-		j.bad(remedy{advice: "Look at the logs of these nodes."}, "nodes %s lag behind the metadata log", List(lagging))
+	if lagging := without(o.lagging, append(o.unhealthy(), removedNode)); len(lagging) > 0 {
+		j.bad(suggestion{advice: "Look at the logs of these nodes."}, "nodes %s lag behind the metadata log", List(lagging))
 	}
-	o.judgeFew(j, c.few)
+	o.checkReplicationFactor(j, c.few)
 	if o.Partial {
-		j.note(remedy{advice: "An administrator can allow that: chronik acl allow USER describe --topic '*'"},
+		j.note(suggestion{advice: "An administrator can allow that: chronik acl allow USER describe --topic '*'"},
 			"topics that you may not describe were not checked")
 	}
 	if o.OneAddress() {
-		j.note(remedy{}, "%v", ErrOneAddress)
+		j.note(suggestion{}, "%v", ErrOneAddress)
 	}
 	if o.Paused {
-		j.note(remedy{action: Action{"cluster", "balance", "--resume"}, step: ResumeMoves}, "automatic partition balancing is paused")
+		j.note(suggestion{action: Action{"cluster", "balance", "--resume"}, step: ResumeMoves}, "automatic partition balancing is paused")
 	}
-	o.judgeMoves(j)
+	o.checkMoves(j)
 	r.Findings = j.found
 	r.Healthy = !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Bad })
 	return r
@@ -241,9 +243,9 @@ func (n *Node) full() string {
 	return fmt.Sprintf("the disk of node %d is full (%s free), so the node rejects produce requests", n.ID, Size(n.DiskFree))
 }
 
-func (o *Overview) judgeDisks(j *judge) {
+func (o *Overview) checkDisks(j *checker) {
 	if len(o.silent) > 0 {
-		j.note(remedy{advice: "Look at the logs of these nodes.", step: ShowNodes},
+		j.note(suggestion{advice: "Look at the logs of these nodes.", step: ShowNodes},
 			"the disks of nodes %s were not checked: the nodes do not report them", List(o.silent))
 	}
 	for _, n := range o.nodes {
@@ -269,9 +271,9 @@ func (o *Overview) judgeDisks(j *judge) {
 
 // checkRacks notices nodes without a rack beside others that have one: replicas are then spread over racks
 // that do not exist. It also notices mistyped racks for leaders.
-func (o *Overview) judgeRacks(j *judge) {
+func (o *Overview) checkRacks(j *checker) {
 	for _, rack := range o.health.UnknownRacks {
-		j.note(remedy{advice: "Correct leader.racks or default.leader.racks, which list the nodes' --rack with commas.", step: ShowNodes},
+		j.note(suggestion{advice: "Correct leader.racks or default.leader.racks, which list the nodes' --rack with commas.", step: ShowNodes},
 			"leaders should be in the rack %.100q, which no node has", rack)
 	}
 	var without []int32
@@ -281,18 +283,18 @@ func (o *Overview) judgeRacks(j *judge) {
 		}
 	}
 	if len(without) > 0 && slices.ContainsFunc(o.nodes, func(n *Node) bool { return n.Rack != "" }) {
-		j.note(remedy{advice: "Start them with --rack, or all nodes without.", step: ShowNodes}, "nodes %s have no rack, and others do", List(without))
+		j.note(suggestion{advice: "Start them with --rack, or all nodes without.", step: ShowNodes}, "nodes %s have no rack, and others do", List(without))
 	}
 }
 
-func (o *Overview) judgeVersions(j *judge) {
+func (o *Overview) checkVersions(j *checker) {
 	if len(o.noConfigs) > 0 {
-		j.note(remedy{advice: "Look at the logs of these nodes.", step: ShowNodes},
+		j.note(suggestion{advice: "Look at the logs of these nodes.", step: ShowNodes},
 			"the versions and configs of nodes %s were not checked: the nodes do not report them", List(o.noConfigs))
 	}
 	var versions []string
 	for _, n := range o.nodes {
-		if n.Sound() && !slices.Contains(o.noConfigs, n.ID) && !slices.Contains(versions, n.Version) {
+		if n.Healthy() && !slices.Contains(o.noConfigs, n.ID) && !slices.Contains(versions, n.Version) {
 			versions = append(versions, n.Version)
 		}
 	}
@@ -300,7 +302,7 @@ func (o *Overview) judgeVersions(j *judge) {
 		for i := range versions {
 			versions[i] = OrDash(versions[i])
 		}
-		j.note(remedy{advice: "Finish the upgrade: new features wait until all nodes run the same release.", step: ShowNodes},
+		j.note(suggestion{advice: "Finish the upgrade: new features wait until all nodes run the same release.", step: ShowNodes},
 			"the nodes run different versions: %s", strings.Join(versions, ", "))
 	}
 }

@@ -134,7 +134,7 @@ func TestAdvisedCommandsReachTheSameCluster(t *testing.T) {
 func TestTheOnlyCopyDoesNotStopWhileItGetsReplicas(t *testing.T) {
 	o := troubled()
 	o.nodes, o.topics = o.nodes[:3], o.topics[2:]
-	o.troubles.causes = map[replicaOn]adminapi.Cause{{1, "single", 0}: adminapi.Regrowing}
+	o.replicaFaults.causes = map[replicaOn]adminapi.Cause{{1, "single", 0}: adminapi.Regrowing}
 	for node, waits := range map[int32]bool{-1: true, 1: true, 2: false} {
 		if reason, _, _ := o.Stoppable(node); (reason != "") != waits {
 			t.Errorf("node %d: %q", node, reason)

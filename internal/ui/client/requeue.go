@@ -27,7 +27,7 @@ const (
 	// bookmarkEvery is how many jobs a run repeats at most after it was killed.
 	bookmarkEvery = 100
 	// maxSeenDeadLetters limits how many dead-letter records are remembered to detect duplicates.
-	maxSeenLetters = 100_000
+	maxSeenDeadLetters = 100_000
 )
 
 // Requeued counts the dead letters of a group that were not queued before.
@@ -50,13 +50,13 @@ type requeuing struct {
 	Requeued
 	group    GroupDetail
 	producer *kgo.Client
-	seen     map[letterOrigin]bool
+	seen     map[deadLetterOrigin]bool
 }
 
 // Requeue writes the jobs of a share group's new dead letters to the partitions that they came from,
 // and moves the bookmark. Without a producer it only counts them. The counts are valid after an error too.
 func (s *Cluster) Requeue(ctx context.Context, group string, producer *kgo.Client) (Requeued, error) {
-	r := requeuing{Cluster: s, Requeued: Requeued{Jobs: map[string]int64{}}, producer: producer, seen: map[letterOrigin]bool{}}
+	r := requeuing{Cluster: s, Requeued: Requeued{Jobs: map[string]int64{}}, producer: producer, seen: map[deadLetterOrigin]bool{}}
 	// Jobs that fail again during the run are dead-lettered after these end offsets.
 	ends, err := r.prepare(ctx, group)
 	if err == nil && producer != nil {
@@ -80,22 +80,22 @@ func lacksPermission(err error) bool {
 }
 
 // prepare looks up the group and the end offsets of its dead-letter topic.
-func (r *requeuing) prepare(ctx context.Context, group string) (Places, error) {
+func (r *requeuing) prepare(ctx context.Context, group string) (TopicPosition, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
 	found, err := r.DescribeGroups(ctx, []string{group})
 	if err != nil {
-		return Places{}, err
+		return TopicPosition{}, err
 	}
 	if len(found) == 0 || found[0].Type != ShareGroup {
-		return Places{}, fmt.Errorf("%s is not a share group: chronik group list --type share shows them", group)
+		return TopicPosition{}, fmt.Errorf("%s is not a share group: chronik group list --type share shows them", group)
 	}
 	r.group = found[0]
 	if r.Letters, err = r.GroupConfig(ctx, group, config.DeadLetterTopic); err != nil {
-		return Places{}, err
+		return TopicPosition{}, err
 	}
 	if r.Letters == "" {
-		return Places{}, fmt.Errorf("%s has no dead letters, because its %s is not set", group, config.DeadLetterTopic)
+		return TopicPosition{}, fmt.Errorf("%s has no dead letters, because its %s is not set", group, config.DeadLetterTopic)
 	}
 	return r.Lookup(ctx, r.Letters, "end", nil)
 }
@@ -113,7 +113,7 @@ func (s *Cluster) configValue(ctx context.Context, of Owner, name string) (strin
 	return strings.TrimSpace(*set[0].Value), nil
 }
 
-var errLastLetter = errors.New("later dead-letter records are left for the next run")
+var errLastDeadLetter = errors.New("later dead-letter records are left for the next run")
 
 // partition requeues the dead-letter records of one partition. The jobs are written one by one, so that
 // the bookmark is exact after any rejected write.
@@ -135,26 +135,26 @@ func (r *requeuing) partition(ctx context.Context, partition int32, log Extent) 
 		return err
 	}
 	err = r.Scan(ctx, Newest{Topic: r.Letters, Partitions: []int32{partition}, Before: map[int32]int64{partition: next},
-		Forward: true}, func(letter *kgo.Record) error {
-		if letter.Offset >= log.End {
-			return errLastLetter
+		Forward: true}, func(deadLetter *kgo.Record) error {
+		if deadLetter.Offset >= log.End {
+			return errLastDeadLetter
 		}
-		if err := ctx.Err(); err != nil || letter.Offset < next {
+		if err := ctx.Err(); err != nil || deadLetter.Offset < next {
 			return err
 		}
-		if err := r.letter(ctx, letter); lacksPermission(err) {
-			return fmt.Errorf("the dead-letter record at offset %d of %s: %w", letter.Offset, PartitionName(r.Letters, partition), err)
+		if err := r.deadLetter(ctx, deadLetter); lacksPermission(err) {
+			return fmt.Errorf("the dead-letter record at offset %d of %s: %w", deadLetter.Offset, PartitionName(r.Letters, partition), err)
 		} else if err != nil {
 			return fmt.Errorf("the dead-letter record at offset %d of %s: %w\nTo skip it, run: chronik group seek %s "+
 				"--topic %s --partition %d --to %d --execute",
-				letter.Offset, PartitionName(r.Letters, partition), err, Quoted(r.bookmarkName()), r.Letters, partition, letter.Offset+1)
+				deadLetter.Offset, PartitionName(r.Letters, partition), err, Quoted(r.bookmarkName()), r.Letters, partition, deadLetter.Offset+1)
 		}
-		if next = letter.Offset + 1; next-saved >= bookmarkEvery {
+		if next = deadLetter.Offset + 1; next-saved >= bookmarkEvery {
 			return save()
 		}
 		return nil
 	})
-	if errors.Is(err, errLastLetter) {
+	if errors.Is(err, errLastDeadLetter) {
 		err = nil
 	}
 	return cmp.Or(save(), err)
@@ -187,7 +187,7 @@ func (r *requeuing) bookmark(ctx context.Context) (map[int32]int64, error) {
 
 // beginBookmark initializes all missing partitions of the bookmark at once. The coordinator would start
 // any omitted partition at its end offset.
-func (r *requeuing) beginBookmark(ctx context.Context, all Places) error {
+func (r *requeuing) beginBookmark(ctx context.Context, all TopicPosition) error {
 	marks, err := r.bookmark(ctx)
 	starts := kadm.Offsets{}
 	for _, p := range all.All {
@@ -233,12 +233,12 @@ func (r *requeuing) aboutBookmark(err error) error {
 }
 
 // deadLetter requeues the job in a dead-letter record, if the record belongs to the group.
-func (r *requeuing) letter(ctx context.Context, letter *kgo.Record) error {
-	from, headers, ok := readLetter(letter)
+func (r *requeuing) deadLetter(ctx context.Context, deadLetter *kgo.Record) error {
+	from, headers, ok := readDeadLetter(deadLetter)
 	if !ok || from.group != r.group.Group || r.seen[from] {
 		return nil
 	}
-	if len(r.seen) >= maxSeenLetters {
+	if len(r.seen) >= maxSeenDeadLetters {
 		clear(r.seen)
 	}
 	r.seen[from] = true
@@ -248,10 +248,10 @@ func (r *requeuing) letter(ctx context.Context, letter *kgo.Record) error {
 	if !slices.ContainsFunc(r.group.Partitions, func(p PartitionLag) bool { return p.Topic == from.topic && p.Partition == from.partition }) {
 		return r.leaveOut(ctx, from.topic)
 	}
-	job := &kgo.Record{Key: letter.Key, Value: letter.Value, Headers: headers}
+	job := &kgo.Record{Key: deadLetter.Key, Value: deadLetter.Value, Headers: headers}
 	if job.Key == nil && job.Value == nil && len(headers) == 0 {
 		var err error
-		if job, err = r.original(ctx, from, letter.Timestamp); err != nil {
+		if job, err = r.original(ctx, from, deadLetter.Timestamp); err != nil {
 			return err
 		}
 	}
@@ -284,7 +284,7 @@ var errFirstRecord = errors.New("one record is enough")
 
 // original fetches the job of a dead-letter record that holds no copy. It returns nil if the job is
 // deleted.
-func (r *requeuing) original(ctx context.Context, from letterOrigin, died time.Time) (job *kgo.Record, err error) {
+func (r *requeuing) original(ctx context.Context, from deadLetterOrigin, died time.Time) (job *kgo.Record, err error) {
 	at := Newest{Topic: from.topic, Partitions: []int32{from.partition}, Before: map[int32]int64{from.partition: from.offset}, Forward: true}
 	err = r.Scan(ctx, at, func(rec *kgo.Record) error {
 		if rec.Offset == from.offset {
@@ -320,7 +320,7 @@ func (r *requeuing) writtenAfter(ctx context.Context, rec *kgo.Record, at time.T
 }
 
 // deadLetterOrigin names the job of a dead letter.
-type letterOrigin struct {
+type deadLetterOrigin struct {
 	group, topic string
 	partition    int32
 	offset       int64
@@ -328,9 +328,9 @@ type letterOrigin struct {
 
 // readDeadLetter returns a dead-letter record's origin, and the job's own headers. The cluster's headers
 // come last, so they override the job's.
-func readLetter(letter *kgo.Record) (from letterOrigin, own []kgo.RecordHeader, ok bool) {
+func readDeadLetter(deadLetter *kgo.Record) (from deadLetterOrigin, own []kgo.RecordHeader, ok bool) {
 	says := map[string]string{}
-	for _, h := range letter.Headers {
+	for _, h := range deadLetter.Headers {
 		if name, ok := strings.CutPrefix(h.Key, "__dlq.errors."); ok {
 			says[name] = string(h.Value)
 		} else {
@@ -339,5 +339,5 @@ func readLetter(letter *kgo.Record) (from letterOrigin, own []kgo.RecordHeader, 
 	}
 	partition, noPartition := strconv.ParseInt(says["partition"], 10, 32)
 	offset, noOffset := strconv.ParseInt(says["offset"], 10, 64)
-	return letterOrigin{says["group"], says["topic"], int32(partition), offset}, own, noPartition == nil && noOffset == nil
+	return deadLetterOrigin{says["group"], says["topic"], int32(partition), offset}, own, noPartition == nil && noOffset == nil
 }

@@ -69,7 +69,7 @@ func (s *Cluster) describeShares(ctx context.Context, names []string) (out []Gro
 			out = append(out, g.detail(at.Topics, ends))
 		}
 	}
-	s.addLetterStatuses(ctx, out)
+	s.addDeadLetterStatuses(ctx, out)
 	return out, others, errors.Join(errs...)
 }
 

@@ -58,7 +58,7 @@ func (d *differ) note(format string, args ...any) {
 	d.Notes = append(d.Notes, fmt.Sprintf(format, args...))
 }
 
-func (d *differ) fail(at place, format string, args ...any) {
+func (d *differ) fail(at location, format string, args ...any) {
 	d.errs = append(d.errs, at.errorf(format, args...))
 }
 

@@ -31,7 +31,7 @@ func (c *Cluster) mayAlter(ctx context.Context) error {
 }
 
 // administer adds a step whose request has no dry run.
-func (d *differ) administer(when phase, at place, changes []Change, run func(context.Context, *Cluster) error) {
+func (d *differ) administer(when phase, at location, changes []Change, run func(context.Context, *Cluster) error) {
 	d.add(step{when, at, changes, func(ctx context.Context, c *Cluster, dry bool) error {
 		if dry {
 			return c.mayAlter(ctx)

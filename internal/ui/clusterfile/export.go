@@ -20,7 +20,7 @@ import (
 
 // Export writes the cluster as a file, in YAML or in JSON. Its users have no passwords.
 func (c *Cluster) Export(ctx context.Context, w io.Writer, asJSON bool) error {
-	all := &File{sections: map[string]place{}}
+	all := &File{sections: map[string]location{}}
 	for _, section := range sections {
 		all.sections[section] = ""
 	}

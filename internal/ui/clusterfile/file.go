@@ -27,7 +27,7 @@ var sections = []string{clusterSection, topicsSection, groupsSection, usersSecti
 // File is the content of one or more files.
 type File struct {
 	// sections has those that are present. The others are neither compared nor pruned.
-	sections map[string]place
+	sections map[string]location
 	cluster  configured
 	topics   []topic
 	groups   []configured
@@ -43,15 +43,15 @@ func (f *File) has(section string) bool {
 }
 
 // location is a line of a file, as FILE:LINE.
-type place string
+type location string
 
-func (p place) errorf(format string, args ...any) error {
+func (p location) errorf(format string, args ...any) error {
 	return fmt.Errorf("%s: %w", p, fmt.Errorf(format, args...))
 }
 
 // configured is a topic, a group or the cluster, with its configs in Kafka's units.
 type configured struct {
-	at      place
+	at      location
 	name    string
 	configs map[string]string
 }
@@ -62,18 +62,18 @@ type topic struct {
 }
 
 type user struct {
-	at       place
+	at       location
 	name     string
 	password string // Without one, the user must exist and keeps its password.
 }
 
 type acl struct {
-	at place
+	at location
 	auth.ACL
 }
 
 type quota struct {
-	at place
+	at location
 	client.Quota
 }
 

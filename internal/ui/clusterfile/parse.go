@@ -29,7 +29,7 @@ type Secrets struct {
 // Parse reads files as if they were one. The error lists all mistakes, each as FILE:LINE: text, and
 // shows no password.
 func Parse(sources []Source, secrets Secrets) (*File, error) {
-	p := parser{file: &File{sections: map[string]place{}}, secrets: secrets, seen: map[string]place{}}
+	p := parser{file: &File{sections: map[string]location{}}, secrets: secrets, seen: map[string]location{}}
 	var errs []error
 	for _, source := range sources {
 		p.reader = &reader{path: source.Path}
@@ -49,7 +49,7 @@ type parser struct {
 	*reader
 	file    *File
 	secrets Secrets
-	seen    map[string]place // where each topic, group, user and quota was defined
+	seen    map[string]location // where each topic, group, user and quota was defined
 }
 
 func (p *parser) note(n *yaml.Node, text string) {

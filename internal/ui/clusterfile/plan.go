@@ -74,7 +74,7 @@ const (
 // step is one request. With dry it changes nothing, and only asks whether it would be accepted.
 type step struct {
 	phase   phase
-	at      place
+	at      location
 	changes []Change
 	run     func(ctx context.Context, c *Cluster, dry bool) error
 }

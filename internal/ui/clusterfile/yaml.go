@@ -29,9 +29,9 @@ type mistake struct {
 	err  error
 }
 
-func (r *reader) line(n int) place { return place(fmt.Sprintf("%s:%d", r.path, n)) }
+func (r *reader) line(n int) location { return location(fmt.Sprintf("%s:%d", r.path, n)) }
 
-func (r *reader) at(n *yaml.Node) place { return r.line(n.Line) }
+func (r *reader) at(n *yaml.Node) location { return r.line(n.Line) }
 
 func (r *reader) fail(n *yaml.Node, format string, args ...any) {
 	r.mistakes = append(r.mistakes, mistake{n.Line, r.at(n).errorf(format, args...)})

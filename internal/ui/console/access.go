@@ -21,11 +21,11 @@ type accessPage struct {
 	MoreUsers         int // that the page does not list
 	// The question, and its answers. The first answer is for all addresses that no other one names.
 	Who, Op, Kind, Name string
-	Answers             []verdict
+	Answers             []accessDecision
 }
 
 // accessDecision says whether a user has a permission from an address, and which ACL decides that.
-type verdict struct {
+type accessDecision struct {
 	Yes        bool
 	From, Rule string
 }
@@ -138,7 +138,7 @@ func (p *accessPage) answer(acls []client.ACL, values map[string]string) error {
 		return badRequest("%q is not a resource type: use one of %s", visible(p.Kind), strings.Join(kinds, ", "))
 	}
 	if p.Mode == config.AuthorizerOff {
-		p.Answers = []verdict{{Yes: true, Rule: "ACLs are off, so every client may do everything"}}
+		p.Answers = []accessDecision{{Yes: true, Rule: "ACLs are off, so every client may do everything"}}
 		return nil
 	}
 	list := parsedACLs(acls)
@@ -148,10 +148,10 @@ func (p *accessPage) answer(acls []client.ACL, values map[string]string) error {
 	}
 	policy := policyOf(list, values)
 	who := client.Principal(p.Who)
-	at := func(host netip.Addr) verdict {
-		return verdict{Yes: policy.Allowed(who, host, kind, name).Has(op), Rule: policy.Rule(who, host, op, kind, name)}
+	at := func(host netip.Addr) accessDecision {
+		return accessDecision{Yes: policy.Allowed(who, host, kind, name).Has(op), Rule: policy.Rule(who, host, op, kind, name)}
 	}
-	p.Answers = []verdict{at(netip.IPv4Unspecified())}
+	p.Answers = []accessDecision{at(netip.IPv4Unspecified())}
 	asked := map[netip.Addr]bool{}
 	for _, a := range list {
 		host, err := netip.ParseAddr(a.Host)

@@ -51,25 +51,25 @@ func (idle) ConsoleBrokers() string { return "1@(console):1" }
 // Visitors who have left do not keep others out, however many addresses they had. Those who wait
 // for answers keep their places.
 func TestVisitorsWhoHaveLeftMakeRoom(t *testing.T) {
-	var p people
+	var p clientPool
 	p.start(idle{})
 	defer p.close()
-	from := func(i int) (*person, error) {
+	from := func(i int) (*userClients, error) {
 		return p.get(auth.Connection{Remote: &net.TCPAddr{IP: net.ParseIP(fmt.Sprintf("192.0.2.%d", i))}}, nil)
 	}
-	for i := range 2 * maxPeople {
+	for i := range 2 * maxPooledUsers {
 		who, err := from(i)
 		if err != nil {
 			t.Fatalf("visitor %d: %v", i, err)
 		}
-		if i < maxPeople {
+		if i < maxPooledUsers {
 			p.put(who)
 		}
 	}
 	if _, err := from(200); err == nil {
-		t.Errorf("more than %d people are served at a time", maxPeople)
+		t.Errorf("more than %d people are served at a time", maxPooledUsers)
 	}
-	if len(p.by) != maxPeople {
+	if len(p.by) != maxPooledUsers {
 		t.Errorf("%d people have connections", len(p.by))
 	}
 }
@@ -155,7 +155,7 @@ func TestALoginIsCheckedAgainstRecentUsers(t *testing.T) {
 // One person can't take all places for pages that follow topics, and a place that is left is free
 // again.
 func TestOnePersonLeavesPlacesToOthers(t *testing.T) {
-	var s seats
+	var s followLimiter
 	var leave []func()
 	take := func(user string) error {
 		l, err := s.take(auth.Connection{User: user})

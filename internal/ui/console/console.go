@@ -69,12 +69,12 @@ type Node interface {
 type Console struct {
 	node      Node
 	mux       *http.ServeMux
-	people    people
+	pool      clientPool
 	guard     *http.CrossOriginProtection
 	searches  chan struct{} // has an element for each search under way
 	exports   chan struct{} // and for each export
 	requeues  chan struct{} // and for the one run that queues dead letters again
-	followers seats
+	followers followLimiter
 	version   string // of the files below ui, for their addresses
 	templates templates
 	given     givenSchemas
@@ -94,14 +94,14 @@ func New(n Node) *Console {
 	c := &Console{node: n, mux: http.NewServeMux(), guard: http.NewCrossOriginProtection(), searches: make(chan struct{}, 4)}
 	c.exports, c.templates.node = make(chan struct{}, maxExports), n
 	c.requeues = make(chan struct{}, 1)
-	c.people.start(n)
+	c.pool.start(n)
 	c.version = versionOf(ui)
 	c.routes()
 	return c
 }
 
 // Close ends all requests that the pages have made.
-func (c *Console) Close() { c.people.close() }
+func (c *Console) Close() { c.pool.close() }
 
 func versionOf(files fs.FS) string {
 	sum := sha256.New()
@@ -152,7 +152,7 @@ type request struct {
 	visitor *httpserver.Visitor
 	user    string // the logged-in user; empty if the connection identifies the user or no login is needed
 	zone    *time.Location
-	who     *person // whose connections Cluster has
+	who     *userClients // whose connections Cluster has
 	*client.Cluster
 	notes []string
 }
@@ -253,12 +253,12 @@ func (c *Console) with(w http.ResponseWriter, hr *http.Request, f func(*request)
 			return
 		}
 	}
-	p, err := c.people.get(r.as(), entered)
+	p, err := c.pool.get(r.as(), entered)
 	if err != nil {
 		c.fail(w, r, err)
 		return
 	}
-	defer c.people.put(p)
+	defer c.pool.put(p)
 	r.who = p
 	r.Cluster = &client.Cluster{Client: p.client, Admin: p.admin, Timeout: requestTime, Clock: c.node.Clock(), Zone: r.zone, Note: func(text string) {
 		if text != "" {
@@ -300,7 +300,7 @@ type entry struct {
 func (c *Console) render(w http.ResponseWriter, r *request, status int, name string, v view) {
 	if wantsJSON(r.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		tellDoubts(w.Header(), v.Search)
+		setSearchWarnings(w.Header(), v.Search)
 		w.WriteHeader(status)
 		e := json.NewEncoder(w)
 		e.SetIndent("", "  ")

@@ -40,7 +40,7 @@ func (c *Console) export(w http.ResponseWriter, hr *http.Request) {
 		}
 		ctx, cancel := context.WithTimeout(hr.Context(), exportTime)
 		defer cancel()
-		defer context.AfterFunc(c.people.ctx, cancel)()
+		defer context.AfterFunc(c.pool.ctx, cancel)()
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(exportTime + requestTime))
 		file := &attachment{w: w, r: r}
 		switch err := file.fill(ctx); {

@@ -64,7 +64,7 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t client.Topic) erro
 			from[p] = kgo.NewOffset().At(end.Offset)
 		}
 	}
-	cl, err := c.people.client(r.as(), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{t.Name: from}),
+	cl, err := c.pool.client(r.as(), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{t.Name: from}),
 		kgo.FetchMaxWait(2*time.Second), kgo.FetchMaxBytes(4<<20))
 	if err != nil {
 		return err
@@ -75,15 +75,15 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t client.Topic) erro
 	w.Header().Set("Content-Type", map[bool]string{true: "application/x-ndjson", false: "text/html; charset=utf-8"}[lines])
 	w.Header().Set("X-Accel-Buffering", "no")
 	wanted, rows := search.Parse(r.FormValue("find")), c.templates.in(r.zone)["records"]
-	tellDoubts(w.Header(), wanted)
+	setSearchWarnings(w.Header(), wanted)
 	if _, err := w.Write([]byte("\n")); err != nil || out.Flush() != nil { // the browser learns at once that it follows the topic
 		return nil
 	}
-	for r.Context().Err() == nil && c.people.ctx.Err() == nil && c.still(r) {
+	for r.Context().Err() == nil && c.pool.ctx.Err() == nil && c.still(r) {
 		// A poll that ends without records writes an empty line, so that the connection is known to
 		// live.
 		ctx, cancel := context.WithTimeout(r.Context(), 15*time.Second)
-		stop := context.AfterFunc(c.people.ctx, cancel)
+		stop := context.AfterFunc(c.pool.ctx, cancel)
 		fetches := cl.PollRecords(ctx, recordsPerPage)
 		stop()
 		cancel()

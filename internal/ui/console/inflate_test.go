@@ -30,7 +30,7 @@ func TestCompressedBatchesAreReadInParts(t *testing.T) {
 
 	c := New(s.node)
 	defer c.Close()
-	reader, err := c.people.client(auth.Connection{Protocol: config.Plaintext}, kgo.ConsumeTopics("t"))
+	reader, err := c.pool.client(auth.Connection{Protocol: config.Plaintext}, kgo.ConsumeTopics("t"))
 	s.must(err)
 	defer reader.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), bound)

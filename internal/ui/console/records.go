@@ -89,14 +89,14 @@ func (r row) KeyText() string {
 	if _, kind := preview(r.Key, len(r.Key) >= clipped); kind == "hex" {
 		return hex.EncodeToString(r.Key)
 	}
-	return string(withLetters(r.Key, len(r.Key) >= clipped))
+	return string(unescapeUnicode(r.Key, len(r.Key) >= clipped))
 }
 
 // Opened returns the value as the opened row shows it.
 func (r row) Opened() template.HTML {
 	text, kind := whole(r.Value, r.Cut)
 	if kind == "JSON" && len(text) > 4*clipped { // it is mostly indentation
-		text, kind = string(withLetters(r.Value, r.Cut)), "text"
+		text, kind = string(unescapeUnicode(r.Value, r.Cut)), "text"
 	} else if r.Cut && kind == "text" && strings.HasPrefix(text, "{") {
 		kind = "JSON"
 	}
@@ -127,7 +127,7 @@ func preview(b []byte, cut bool) (text, kind string) {
 		if b[0] == '{' && json.Compact(&short, b) == nil {
 			b = short.Bytes()
 		}
-		b = withLetters(b, cut)
+		b = unescapeUnicode(b, cut)
 		return strings.Join(strings.Fields(strings.ToValidUTF8(string(b[:min(len(b), 400)]), "")), " "), "text"
 	}
 	return hex.EncodeToString(b[:min(len(b), 48)]), "hex"
@@ -353,7 +353,7 @@ func headersOf(rec *kgo.Record) (all []header) {
 
 // record shows one record whole.
 func record(r *request) (view, error) {
-	partition, offset, err := place(r)
+	partition, offset, err := recordPosition(r)
 	if err != nil {
 		return view{}, err
 	}
@@ -399,7 +399,7 @@ func record(r *request) (view, error) {
 	return view{Title: fmt.Sprintf("%s %d · %d", visible(rec.Topic), partition, rec.Offset), Nav: "Topics", Data: p}, nil
 }
 
-func place(r *request) (partition int32, offset int64, err error) {
+func recordPosition(r *request) (partition int32, offset int64, err error) {
 	p, err1 := strconv.ParseInt(r.FormValue("partition"), 10, 32)
 	offset, err2 := strconv.ParseInt(r.FormValue("offset"), 10, 64)
 	if errors.Join(err1, err2) != nil || offset < 0 {
@@ -415,10 +415,10 @@ func whole(b []byte, cut bool) (text, kind string) {
 		return "", "null"
 	}
 	if t, ok := client.Indent(b); ok && !cut {
-		return string(withLetters([]byte(t), false)), "JSON"
+		return string(unescapeUnicode([]byte(t), false)), "JSON"
 	}
 	if _, kind := preview(b, cut); kind == "text" {
-		return strings.ToValidUTF8(string(withLetters(b, cut)), ""), "text"
+		return strings.ToValidUTF8(string(unescapeUnicode(b, cut)), ""), "text"
 	}
 	return hex.Dump(b[:min(len(b), 64<<10)]), "bytes"
 }
@@ -426,7 +426,7 @@ func whole(b []byte, cut bool) (text, kind string) {
 // download sends the value of a record as a file, so that no browser interprets it.
 func (c *Console) download(w http.ResponseWriter, hr *http.Request) {
 	c.with(w, hr, func(r *request) {
-		partition, offset, err := place(r)
+		partition, offset, err := recordPosition(r)
 		if err != nil {
 			c.fail(w, r, err)
 			return
@@ -482,7 +482,7 @@ func writeRecord(r *request) (string, error) {
 		}
 	}
 	byKey := kgo.StickyKeyPartitioner(nil)
-	cl, err := r.console.people.client(r.as(), kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(func(topic string) func(*kgo.Record, int) int {
+	cl, err := r.console.pool.client(r.as(), kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(func(topic string) func(*kgo.Record, int) int {
 		p := byKey.ForTopic(topic)
 		return func(rec *kgo.Record, n int) int {
 			if rec.Partition >= 0 {

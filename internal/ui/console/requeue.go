@@ -43,7 +43,7 @@ func requeue(r *request) (string, error) {
 	case <-r.ctx.Done():
 		return "", r.ctx.Err()
 	}
-	producer, err := r.console.people.client(r.as(), client.RequeueOptions()...)
+	producer, err := r.console.pool.client(r.as(), client.RequeueOptions()...)
 	if err != nil {
 		return "", err
 	}

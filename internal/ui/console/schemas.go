@@ -108,7 +108,7 @@ func subject(r *request) (view, error) {
 // differences returns the lines of a version with its differences from another one, which may be nil.
 func (r *request) differences(before, after *catalog.Version) []diffLine {
 	lines := func(v *catalog.Version) []string {
-		text := string(withLetters([]byte(client.SchemaText(v)), false))
+		text := string(unescapeUnicode([]byte(client.SchemaText(v)), false))
 		if len(text) > maxShown {
 			r.Note("This is the first megabyte. chronik schema show prints all of it.")
 		}

@@ -115,7 +115,7 @@ func settings(r *request) (view, error) {
 	on := map[value][]int32{}
 	p := settingsPage{}
 	for _, n := range nodes {
-		if !n.Sound() {
+		if !n.Healthy() {
 			continue
 		}
 		of := fmt.Sprintf("broker:%d", n.ID)

@@ -22,7 +22,7 @@ type versionPage struct {
 	Text       string      `json:"text"`
 	References string      `json:"references"` // one a line
 
-	Verdict  string     `json:"verdict,omitempty"`
+	Result   string     `json:"verdict,omitempty"`
 	Passes   bool       `json:"passes"`
 	Messages []string   `json:"messages,omitempty"`
 	Seen     string     `json:"seen,omitempty"` // marks the latest version at the time of the check
@@ -120,7 +120,7 @@ func checkVersion(r *request) (view, error) {
 	}
 	err := p.check(r)
 	if _, told := errors.AsType[failure](err); told && !wantsJSON(r.Request) {
-		p.Verdict = err.Error()
+		p.Result = err.Error()
 		err = nil
 	}
 	return p.view(), err
@@ -139,7 +139,7 @@ func (p *versionPage) check(r *request) error {
 		return err
 	}
 	if same != nil {
-		p.Verdict = fmt.Sprintf("%s has this schema already, as version %d.", p.Subject, same.Version)
+		p.Result = fmt.Sprintf("%s has this schema already, as version %d.", p.Subject, same.Version)
 		return nil
 	}
 	var result struct {
@@ -155,11 +155,11 @@ func (p *versionPage) check(r *request) error {
 	p.Lines = r.differences(latest, posted)
 	switch {
 	case !p.Passes:
-		p.Verdict = fmt.Sprintf("The schema is not compatible with %s.", p.Subject)
+		p.Result = fmt.Sprintf("The schema is not compatible with %s.", p.Subject)
 	case latest == nil:
-		p.Verdict = fmt.Sprintf("The schema is valid, and would be the only version of %s.", p.Subject)
+		p.Result = fmt.Sprintf("The schema is valid, and would be the only version of %s.", p.Subject)
 	default:
-		p.Verdict = fmt.Sprintf("The schema passes the check of %s. These are its differences from version %d.", p.Subject, latest.Version)
+		p.Result = fmt.Sprintf("The schema passes the check of %s. These are its differences from version %d.", p.Subject, latest.Version)
 	}
 	return nil
 }

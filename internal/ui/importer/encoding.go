@@ -132,9 +132,9 @@ func (d *decoder) decode() error {
 		}
 		r, size := utf8.DecodeRune(d.buf)
 		// The text of another encoding arrives converted, with U+FFFD for each bad byte.
-		sound := r != utf8.RuneError || size > 1 && (d.encoding == Auto || strings.HasPrefix(d.encoding, "utf-"))
+		valid := r != utf8.RuneError || size > 1 && (d.encoding == Auto || strings.HasPrefix(d.encoding, "utf-"))
 		if d.encoding == Auto {
-			if d.encoding = encodingUTF8; !sound {
+			if d.encoding = encodingUTF8; !valid {
 				d.encoding = encodingWindows
 			}
 			d.chosen(d.encoding)
@@ -144,9 +144,9 @@ func (d *decoder) decode() error {
 			if b < 0xa0 {
 				r = windowsCharacters[b-0x80]
 			}
-			sound = r != utf8.RuneError
+			valid = r != utf8.RuneError
 		}
-		if !sound {
+		if !valid {
 			return encodingError{d.line, d.encoding}
 		}
 		d.out, d.buf = utf8.AppendRune(d.out, r), d.buf[size:]

@@ -38,7 +38,7 @@ func rowsBelow(sample []byte, like *cellReader, line int) (rows []numberedRow) {
 
 // headerWarning says why a row may not have the names of the columns, or returns "". A row that has
 // figures may still be a header, such as one of years.
-func headerDoubt(header []string, below []numberedRow) string {
+func headerWarning(header []string, below []numberedRow) string {
 	hasFigures := slices.ContainsFunc(header, isFigure)
 	for i := 0; i+1 < len(below); i++ {
 		row, next := below[i].cells, below[i+1].cells
@@ -66,7 +66,7 @@ func headsFigures(rows []numberedRow) bool {
 
 // header uses a row as the column names, and warns the user if it may not be a header.
 func (w *Reader) header(t *table, row numberedRow, below []numberedRow) error {
-	if doubt := headerDoubt(row.cells, below); doubt != "" {
+	if doubt := headerWarning(row.cells, below); doubt != "" {
 		if w.Careful {
 			return fmt.Errorf("%s. If this line has the names, give --header-line %d", doubt, row.line)
 		}

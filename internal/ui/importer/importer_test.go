@@ -41,9 +41,9 @@ func TestAPersonSettlesADoubtfulHeaderFirst(t *testing.T) {
 	if got, _, err := preview(t, "1,Ann\n2,Bob\n", careful); len(got) > 0 || err == nil || !strings.Contains(err.Error(), "--header-line 1") {
 		t.Errorf("%q, %v", got, err)
 	}
-	for _, sound := range []string{"id,name\r1,Ann\r2,Bob\r", "name,city\nAnn,York\nBob,York\n", "name,age\nAnn,\nBob,7\n", ",a\nx,b\ny,c\n"} {
-		if got, notes, err := preview(t, sound, careful); len(got) != 2 || err != nil || notes != "" {
-			t.Errorf("%q: %q, %q, %v", sound, got, notes, err)
+	for _, valid := range []string{"id,name\r1,Ann\r2,Bob\r", "name,city\nAnn,York\nBob,York\n", "name,age\nAnn,\nBob,7\n", ",a\nx,b\ny,c\n"} {
+		if got, notes, err := preview(t, valid, careful); len(got) != 2 || err != nil || notes != "" {
+			t.Errorf("%q: %q, %q, %v", valid, got, notes, err)
 		}
 	}
 }

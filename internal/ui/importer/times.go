@@ -37,12 +37,12 @@ func timeReader(format string, zone *time.Location) (func(string) (time.Time, er
 	}
 	read := func(text string) (time.Time, bool) { return counted(text, format, zone) }
 	if milliseconds[format] == nil {
-		sound := strings.Contains(format, "%Y") || strings.Contains(format, "%y") || strings.Contains(format, "%F")
+		valid := strings.Contains(format, "%Y") || strings.Contains(format, "%y") || strings.Contains(format, "%F")
 		layout := directive.ReplaceAllStringFunc(tidy(format), func(d string) string {
-			sound = sound && directives[d] != ""
+			valid = valid && directives[d] != ""
 			return directives[d]
 		})
-		if !sound {
+		if !valid {
 			return nil, fmt.Errorf("--time-format %q lacks the year, or has an unknown part: give %s", format, TimeFormatHelp)
 		}
 		if mixedUp.MatchString(format) {

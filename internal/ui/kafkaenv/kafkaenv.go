@@ -66,7 +66,7 @@ func (c *Container) Configure(n *config.Node) (warnings []string) {
 	t.admitUsers(listeners)
 	t.serve(listeners)
 	t.chooseDataDir()
-	t.judgeRest(listeners)
+	t.checkRemaining(listeners)
 	return t.warnings
 }
 
@@ -175,7 +175,7 @@ func (t *translation) readVariables() {
 
 // checkRemaining rejects the security configs that nothing has translated, and drops unknown ones, as
 // Kafka does.
-func (t *translation) judgeRest(all listeners) {
+func (t *translation) checkRemaining(all listeners) {
 	var unknown []string
 	if t.env["CLUSTER_ID"] != "" {
 		unknown = append(unknown, "CLUSTER_ID")

@@ -23,7 +23,7 @@ import (
 )
 
 // apiTimeout is Kafka's default.api.timeout.ms. Scripts rely on the tools waiting this long for a broker.
-const patience = time.Minute
+const apiTimeout = time.Minute
 
 // A tool defines its own flags, and returns its work.
 type tool func(*invocation) func(context.Context) error
@@ -59,7 +59,7 @@ func Main(name string, args []string, stdout, stderr io.Writer) int {
 	work := tools[strings.TrimSuffix(name, ".sh")](in)
 	err := in.flags.Parse(withTwoDashes(in.flags, args))
 	if err == nil {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), apiTimeout)
 		defer cancel()
 		err = work(ctx)
 	} else {
@@ -130,7 +130,7 @@ func (in *invocation) connect(ctx context.Context, brokers int) (kadm.Metadata, 
 	if err != nil {
 		return kadm.Metadata{}, err
 	}
-	in.Cluster = &client.Cluster{Client: cl, Admin: kadm.NewClient(cl), Timeout: patience, Note: func(string) {}}
+	in.Cluster = &client.Cluster{Client: cl, Admin: kadm.NewClient(cl), Timeout: apiTimeout, Note: func(string) {}}
 	for {
 		cluster, err := in.Admin.BrokerMetadata(ctx)
 		if err == nil && len(cluster.Brokers) < brokers {

@@ -109,7 +109,7 @@ func (s *Search) Doubts() (all []string) {
 		all = append(all, s.mistake)
 	}
 	for _, c := range s.comparisons {
-		if d := c.doubt(); d != "" && !slices.Contains(all, d) {
+		if d := c.warning(); d != "" && !slices.Contains(all, d) {
 			all = append(all, d)
 		}
 	}

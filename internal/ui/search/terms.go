@@ -286,7 +286,7 @@ func number(s string) (float64, bool) {
 }
 
 // warning explains why the comparison may not do what the user intended.
-func (c *comparison) doubt() string {
+func (c *comparison) warning() string {
 	_, readable := number(c.want)
 	misspelt := !readable && strings.ContainsAny(c.want, digits) && c.has(figure) && !c.has(word)
 	switch {

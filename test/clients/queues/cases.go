@@ -147,12 +147,12 @@ func (c *cluster) queue(ctx context.Context, clients []*client, brokers, topic s
 		if again := q.acceptances() - before; again > 0 {
 			return fmt.Errorf("%d jobs that were finished before the kills have come again", again)
 		}
-		return q.checkLetters(ctx)
+		return q.checkDeadLetters(ctx)
 	})
 }
 
 // checkDeadLetters waits for the dead letter of each job that dies.
-func (q *queue) checkLetters(ctx context.Context) error {
+func (q *queue) checkDeadLetters(ctx context.Context) error {
 	missing := map[[2]string]bool{}
 	for group, cl := range q.groups {
 		q.client.AddConsumeTopics("dlq." + group)
@@ -166,8 +166,8 @@ func (q *queue) checkLetters(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return fmt.Errorf("dead letters are missing: %v", missing)
 		}
-		for letter := range q.client.PollFetches(ctx).RecordsAll() {
-			delete(missing, [2]string{letter.Topic, string(letter.Value)})
+		for deadLetter := range q.client.PollFetches(ctx).RecordsAll() {
+			delete(missing, [2]string{deadLetter.Topic, string(deadLetter.Value)})
 		}
 	}
 	return nil

@@ -43,7 +43,7 @@ func run(dir string) error {
 		if err != nil {
 			return err
 		}
-		if err := l.Append(b, extent.Place{}, false); err != nil {
+		if err := l.Append(b, extent.Location{}, false); err != nil {
 			return err
 		}
 		records, batches = records+n, batches+1
@@ -86,7 +86,7 @@ func transaction(l *segment.Log, i int) error {
 	}
 	record.SetOffset(data, first, int32(1+i/150))
 	record.SetOffset(marker, first+1, int32(1+i/150))
-	return l.Append(append(data, marker...), extent.Place{}, false)
+	return l.Append(append(data, marker...), extent.Location{}, false)
 }
 
 // batch builds the i-th batch: codecs take turns, and so do plain, idempotent, LogAppendTime and

@@ -65,7 +65,7 @@ type options struct {
 }
 
 // mutantResult is the result for one mutant.
-type verdict struct {
+type mutantResult struct {
 	m    *mutants.Mutant
 	by   string // the test that caught it, or ""
 	how  string // "caught"; "elsewhere", by a test that it does not name; "SURVIVED"; "ERROR"
@@ -75,7 +75,7 @@ type verdict struct {
 	text string
 }
 
-func (v *verdict) caught() bool { return v.by != "" }
+func (v *mutantResult) caught() bool { return v.by != "" }
 
 func run(ctx context.Context, o options) (bool, error) {
 	root, err := mutants.Root()
@@ -114,11 +114,11 @@ func run(ctx context.Context, o options) (bool, error) {
 		}
 		fmt.Printf("the tests pass without a mutant (%s)\n", time.Since(began).Round(time.Second))
 	}
-	verdicts := plant(ctx, copies, list)
+	results := plant(ctx, copies, list)
 	if err := ctx.Err(); err != nil {
 		return false, err
 	}
-	return table(verdicts, time.Since(began)), nil
+	return table(results, time.Since(began)), nil
 }
 
 // show prints a table of mutants, sorted by area.
@@ -140,8 +140,8 @@ func wanted(id, only string) bool {
 
 // plant distributes the mutants among the copies, and returns the results in the order of the
 // mutants.
-func plant(ctx context.Context, copies []*tree, list []*mutants.Mutant) []verdict {
-	out := make([]verdict, len(list))
+func plant(ctx context.Context, copies []*tree, list []*mutants.Mutant) []mutantResult {
+	out := make([]mutantResult, len(list))
 	next := make(chan int, len(list))
 	// Those with switches come first, because any other removes the switches.
 	for _, hasSwitch := range []bool{true, false} {
@@ -168,7 +168,7 @@ func plant(ctx context.Context, copies []*tree, list []*mutants.Mutant) []verdic
 	return out
 }
 
-func (v *verdict) line() string {
+func (v *mutantResult) line() string {
 	s := fmt.Sprintf("%-9s %-34s %6.1fs  %s", v.how, v.m.ID, v.took.Seconds(), v.by)
 	if v.caught() {
 		s += fmt.Sprintf(" (%.2fs)", v.test.Seconds())
@@ -187,9 +187,9 @@ func indent(s string) string {
 }
 
 // table prints the results as a table in Markdown, and reports whether all mutants are caught.
-func table(vs []verdict, took time.Duration) bool {
+func table(vs []mutantResult, took time.Duration) bool {
 	head, line := "", ""
-	if slices.ContainsFunc(vs, func(v verdict) bool { return v.seed != "" }) {
+	if slices.ContainsFunc(vs, func(v mutantResult) bool { return v.seed != "" }) {
 		head, line = " simulator |", "---|"
 	}
 	fmt.Printf("\n| mutant | bug | area | caught by | test | with build |%s\n|---|---|---|---|---|---|%s\n", head, line)

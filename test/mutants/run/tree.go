@@ -114,8 +114,8 @@ func union(list []*mutants.Mutant) []mutants.Catch {
 }
 
 // try plants a mutant, runs the tests, and removes it again.
-func (t *tree) try(ctx context.Context, m *mutants.Mutant) (v verdict) {
-	v = verdict{m: m, how: "ERROR"}
+func (t *tree) try(ctx context.Context, m *mutants.Mutant) (v mutantResult) {
+	v = mutantResult{m: m, how: "ERROR"}
 	began := time.Now()
 	defer func() { v.took = time.Since(began) }() // includes the simulator's
 	undo, err := t.change(m)
@@ -132,8 +132,8 @@ func (t *tree) try(ctx context.Context, m *mutants.Mutant) (v verdict) {
 }
 
 // tests finds the test that catches the planted mutant.
-func (t *tree) tests(ctx context.Context, m *mutants.Mutant, undo func()) (v verdict) {
-	v = verdict{m: m, how: "ERROR"}
+func (t *tree) tests(ctx context.Context, m *mutants.Mutant, undo func()) (v mutantResult) {
+	v = mutantResult{m: m, how: "ERROR"}
 	for _, c := range m.Catch {
 		r := t.test(ctx, c, t.timeout)
 		switch {

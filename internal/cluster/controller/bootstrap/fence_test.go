@@ -16,7 +16,7 @@ func TestOnlyARecoveryFromItsOwnIncarnationFencesANode(t *testing.T) {
 		b.PutNode(&metadata.Node{ID: node, Dir: member(node).Dir})
 	}
 	recovered := func(from *metadata.Image, incarnation uint64, survivors ...int32) *metadata.Image {
-		encoded, err := controller.EncodeImage(controller.Refound(from, incarnation, from.Index+1, survivors))
+		encoded, err := controller.EncodeImage(controller.Rebootstrap(from, incarnation, from.Index+1, survivors))
 		if err != nil {
 			t.Fatal(err)
 		}

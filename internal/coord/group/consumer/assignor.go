@@ -136,10 +136,10 @@ func assignEqual(p *problem) []Assignment {
 	all := numberPartitions(p.topics, p.members[0].topics)
 	// Each member gets the least number of partitions, and some members get one more.
 	least, more := all.total/len(out), all.total%len(out)
-	room := make(Assignment, len(out)*(least+1))
+	budget := make(Assignment, len(out)*(least+1))
 	taken := make([]bool, all.total)
 	for i := range p.members {
-		out[i], room = room[:0:least+1], room[least+1:]
+		out[i], budget = budget[:0:least+1], budget[least+1:]
 		for _, previous := range [...]Assignment{p.members[i].has, p.members[i].had} {
 			for _, q := range previous {
 				n, exists := all.number(q)

@@ -158,8 +158,8 @@ func UsageOf(g *Group) Usage { return Usage{g.Bytes(), g.planned, g.Size()} }
 
 // Exceeded reports whether the group has grown by more than budget bytes. It is false for a removal
 // of members without a larger target, because a group must always be able to become empty.
-func (u Usage) Exceeded(g *Group, room int) bool {
-	return g.Bytes()-u.bytes > room && (g.Size() >= u.members || g.planned > u.planned)
+func (u Usage) Exceeded(g *Group, budget int) bool {
+	return g.Bytes()-u.bytes > budget && (g.Size() >= u.members || g.planned > u.planned)
 }
 
 // Shrink releases the memory that the group's maps and lists keep for deleted entries.

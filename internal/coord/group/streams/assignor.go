@@ -8,15 +8,15 @@ import (
 
 // plan is a target assignment that is being computed.
 type plan struct {
-	g     *Group
-	env   *Env
-	seats []*seat   // the first member of each process, then the second of each, and so on
-	subs  [][]*slot // by subtopology and partition, the stateful ones first
-	slots []*slot   // the same in one list
+	g       *Group
+	env     *Env
+	members []*plannedMember // the first member of each process, then the second of each, and so on
+	subs    [][]*plannedTask // by subtopology and partition, the stateful ones first
+	tasks   []*plannedTask   // the same in one list
 }
 
 // plannedMember is a member's state in a plan.
-type seat struct {
+type plannedMember struct {
 	id       string
 	host     *process
 	thread   int      // its number in the process
@@ -27,7 +27,7 @@ type seat struct {
 	target   tasks
 }
 
-func (s *seat) room() int { return s.quota - s.load }
+func (s *plannedMember) spareCapacity() int { return s.quota - s.load }
 
 type process struct {
 	threads int
@@ -35,20 +35,20 @@ type process struct {
 }
 
 // plannedTask is a task's state in a plan.
-type slot struct {
+type plannedTask struct {
 	task
 	stateful bool
-	siblings int     // the tasks of its subtopology
-	claims   []claim // in the order of plan.members
-	home     *seat   // where it runs, or could start soonest; nil if nobody has its state
-	warming  *seat   // who has a warm-up in the previous target
-	owner    *seat
-	copies   []*seat // who has it in the new target, in any role
+	siblings int            // the tasks of its subtopology
+	claims   []claim        // in the order of plan.members
+	home     *plannedMember // where it runs, or could start soonest; nil if nobody has its state
+	warming  *plannedMember // who has a warm-up in the previous target
+	owner    *plannedMember
+	copies   []*plannedMember // who has it in the new target, in any role
 }
 
 // claim says how much of a task's state a member has.
 type claim struct {
-	*seat
+	*plannedMember
 	rank   int
 	offset int64
 }
@@ -62,19 +62,19 @@ const (
 )
 
 // best returns the strongest claim of an eligible member, and the zero claim if there is none.
-func (t *slot) best(eligible func(*seat) bool) (best claim) {
+func (t *plannedTask) best(eligible func(*plannedMember) bool) (best claim) {
 	for _, c := range t.claims {
-		if eligible(c.seat) && (best.seat == nil || cmp.Or(c.rank-best.rank, cmp.Compare(c.offset, best.offset), best.load-c.load) > 0) {
+		if eligible(c.plannedMember) && (best.plannedMember == nil || cmp.Or(c.rank-best.rank, cmp.Compare(c.offset, best.offset), best.load-c.load) > 0) {
 			best = c
 		}
 	}
 	return best
 }
 
-func hasRoom(s *seat) bool { return s.room() > 0 }
+func hasCapacity(s *plannedMember) bool { return s.spareCapacity() > 0 }
 
 // move changes the planned owner. s may be nil.
-func (t *slot) move(s *seat) {
+func (t *plannedTask) move(s *plannedMember) {
 	if t.owner != nil {
 		t.owner.load--
 	}
@@ -84,7 +84,9 @@ func (t *slot) move(s *seat) {
 }
 
 // give adds the task to a member's target.
-func (t *slot) give(s *seat, r role) { s.target[t.task], t.copies = r, append(t.copies, s) }
+func (t *plannedTask) give(s *plannedMember, r role) {
+	s.target[t.task], t.copies = r, append(t.copies, s)
+}
 
 // assign returns the members with their new targets:
 //
@@ -93,31 +95,31 @@ func (t *slot) give(s *seat, r role) { s.target[t.task], t.copies = r, append(t.
 //     reason. So each move brings the group closer to balance, even if other moves are put off.
 //  3. The move of a stateful task is put off until the new owner has caught up.
 //  4. Stateful tasks get their standbys.
-func assign(g *Group, env *Env) []*seat {
+func assign(g *Group, env *Env) []*plannedMember {
 	if len(g.members) == 0 {
 		return nil
 	}
 	p := newPlan(g, env)
-	for _, t := range p.slots {
+	for _, t := range p.tasks {
 		if t.owner == nil {
-			present := t.best(func(s *seat) bool { return g.current[s.id].epoch != away })
-			t.move(cmp.Or(present.seat, t.best(func(*seat) bool { return true }).seat))
+			present := t.best(func(s *plannedMember) bool { return g.current[s.id].epoch != away })
+			t.move(cmp.Or(present.plannedMember, t.best(func(*plannedMember) bool { return true }).plannedMember))
 		}
 		t.home = t.owner
 	}
-	byLoad := slices.SortedStableFunc(slices.Values(p.seats), func(a, b *seat) int { return b.load - a.load })
+	byLoad := slices.SortedStableFunc(slices.Values(p.members), func(a, b *plannedMember) int { return b.load - a.load })
 	for i, s := range byLoad {
-		s.quota = (len(p.slots) + len(p.seats) - 1 - i) / len(p.seats)
+		s.quota = (len(p.tasks) + len(p.members) - 1 - i) / len(p.members)
 	}
-	for _, t := range p.slots {
-		if t.warming != nil && t.owner.room() < 0 && hasRoom(t.warming) {
+	for _, t := range p.tasks {
+		if t.warming != nil && t.owner.spareCapacity() < 0 && hasCapacity(t.warming) {
 			t.move(t.warming)
 		}
 	}
 	p.release()
-	for _, t := range p.slots {
+	for _, t := range p.tasks {
 		if t.owner == nil {
-			t.move(t.best(hasRoom).seat)
+			t.move(t.best(hasCapacity).plannedMember)
 		}
 	}
 	for _, sub := range p.subs {
@@ -125,33 +127,33 @@ func assign(g *Group, env *Env) []*seat {
 	}
 	p.warmUp()
 	p.addStandbys()
-	return p.seats
+	return p.members
 }
 
 func newPlan(g *Group, env *Env) *plan {
-	p, hosts, bySub := &plan{g: g, env: env}, map[string]*process{}, map[string][]*slot{}
+	p, hosts, bySub := &plan{g: g, env: env}, map[string]*process{}, map[string][]*plannedTask{}
 	for _, id := range g.Members() {
 		m := g.members[id]
 		host := cmp.Or(hosts[m.process], &process{})
-		s := &seat{id: id, host: host, thread: host.threads, target: tasks{}}
+		s := &plannedMember{id: id, host: host, thread: host.threads, target: tasks{}}
 		for _, key := range env.Tags {
 			s.tags = append(s.tags, m.tags[key])
 		}
 		host.threads++
-		hosts[m.process], p.seats = host, append(p.seats, s)
+		hosts[m.process], p.members = host, append(p.members, s)
 	}
-	slices.SortStableFunc(p.seats, func(a, b *seat) int { return a.thread - b.thread })
+	slices.SortStableFunc(p.members, func(a, b *plannedMember) int { return a.thread - b.thread })
 	for _, stateful := range []bool{true, false} {
 		for _, id := range sortedKeys(g.layout.tasks) {
 			if n := g.layout.tasks[id]; stateful == (len(g.subs[id].StateChangelogTopics) > 0) {
 				for i := range n {
-					bySub[id] = append(bySub[id], &slot{task: task{id, i}, stateful: stateful, siblings: int(n)})
+					bySub[id] = append(bySub[id], &plannedTask{task: task{id, i}, stateful: stateful, siblings: int(n)})
 				}
-				p.subs, p.slots = append(p.subs, bySub[id]), append(p.slots, bySub[id]...)
+				p.subs, p.tasks = append(p.subs, bySub[id]), append(p.tasks, bySub[id]...)
 			}
 		}
 	}
-	for _, s := range p.seats {
+	for _, s := range p.members {
 		for id, rank := range p.ranks(s.id) {
 			t := bySub[id.sub][id.partition]
 			offset, _ := known(g.reports[s.id].offsets, id)
@@ -200,26 +202,26 @@ func (p *plan) release() {
 		sub  string
 	}
 	type offer struct {
-		*slot
+		*plannedTask
 		taker, own, surplus int
 	}
-	shares, offers := map[part]int{}, map[*seat][]offer{}
-	for _, t := range p.slots {
+	shares, offers := map[part]int{}, map[*plannedMember][]offer{}
+	for _, t := range p.tasks {
 		if s := t.owner; s != nil {
-			if shares[part{s.host, t.sub}]++; s.room() < 0 {
-				offers[s] = append(offers[s], offer{slot: t, taker: t.best(hasRoom).rank, own: t.best(func(o *seat) bool { return o == s }).rank})
+			if shares[part{s.host, t.sub}]++; s.spareCapacity() < 0 {
+				offers[s] = append(offers[s], offer{plannedTask: t, taker: t.best(hasCapacity).rank, own: t.best(func(o *plannedMember) bool { return o == s }).rank})
 			}
 		}
 	}
-	for _, s := range p.seats {
+	for _, s := range p.members {
 		list, before := offers[s], map[string]int{}
 		slices.SortStableFunc(list, func(a, b offer) int { return cmp.Or(b.taker-a.taker, a.own-b.own, int(b.partition-a.partition)) })
 		for i, o := range list {
-			list[i].surplus = (shares[part{s.host, o.sub}]-before[o.sub])*len(p.seats) - o.siblings*s.host.threads
+			list[i].surplus = (shares[part{s.host, o.sub}]-before[o.sub])*len(p.members) - o.siblings*s.host.threads
 			before[o.sub]++
 		}
 		slices.SortStableFunc(list, func(a, b offer) int { return b.surplus - a.surplus })
-		for _, o := range list[:max(-s.room(), 0)] {
+		for _, o := range list[:max(-s.spareCapacity(), 0)] {
 			shares[part{s.host, o.sub}]--
 			o.move(nil)
 		}
@@ -227,7 +229,7 @@ func (p *plan) release() {
 }
 
 // spread gives a subtopology's remaining tasks to the processes that have fewest of it per thread.
-func (p *plan) spread(sub []*slot) {
+func (p *plan) spread(sub []*plannedTask) {
 	for _, t := range sub {
 		if t.owner != nil {
 			t.owner.host.share++
@@ -237,9 +239,9 @@ func (p *plan) spread(sub []*slot) {
 		if t.owner != nil {
 			continue
 		}
-		var to *seat
-		for _, s := range p.seats {
-			if hasRoom(s) && (to == nil || cmp.Or(s.host.share*to.host.threads-to.host.share*s.host.threads, to.room()-s.room()) < 0) {
+		var to *plannedMember
+		for _, s := range p.members {
+			if hasCapacity(s) && (to == nil || cmp.Or(s.host.share*to.host.threads-to.host.share*s.host.threads, to.spareCapacity()-s.spareCapacity()) < 0) {
 				to = s
 			}
 		}
@@ -255,8 +257,8 @@ func (p *plan) spread(sub []*slot) {
 // its state stays where it is, and some of those owners get a warm-up task. Warm-ups in progress have
 // priority.
 func (p *plan) warmUp() {
-	var begun, others []*slot
-	for _, t := range p.slots {
+	var begun, others []*plannedTask
+	for _, t := range p.tasks {
 		leaves := t.stateful && t.home != nil && t.home.host != t.owner.host
 		switch {
 		case !leaves || p.env.Warmups == 0 || !p.g.members[t.owner.id].warmsUp || p.g.caughtUp(t.owner.id, t.task, p.env):
@@ -277,8 +279,8 @@ func (p *plan) warmUp() {
 // addStandbys keeps the well-placed standby replicas, and then adds the missing ones. A warm-up never
 // displaces an existing standby, but makes a new one unnecessary.
 func (p *plan) addStandbys() {
-	stateful := slices.DeleteFunc(slices.Clone(p.slots), func(t *slot) bool { return !t.stateful })
-	fair := (len(stateful)*p.env.Standbys + len(p.seats) - 1) / len(p.seats)
+	stateful := slices.DeleteFunc(slices.Clone(p.tasks), func(t *plannedTask) bool { return !t.stateful })
+	fair := (len(stateful)*p.env.Standbys + len(p.members) - 1) / len(p.members)
 	for _, keeping := range []bool{true, false} {
 		for _, t := range stateful {
 			for n := 0; n < p.env.Standbys && (keeping || len(t.copies) <= p.env.Standbys); n++ {
@@ -295,19 +297,19 @@ func (p *plan) addStandbys() {
 
 // nextStandby returns the best member for another copy of a task, with the rank of its claim. It
 // returns nil if every process has a copy. Tags matter most, then a fair load, then state.
-func (p *plan) nextStandby(t *slot, fair int) (best *seat, bestRank int) {
+func (p *plan) nextStandby(t *plannedTask, fair int) (best *plannedMember, bestRank int) {
 	var least [5]int
 	claims := t.claims
-	for _, s := range p.seats {
+	for _, s := range p.members {
 		rank, alike := 0, 0
-		if len(claims) > 0 && claims[0].seat == s {
+		if len(claims) > 0 && claims[0].plannedMember == s {
 			rank, claims = claims[0].rank, claims[1:]
 		}
-		if slices.ContainsFunc(t.copies, func(o *seat) bool { return o.host == s.host }) {
+		if slices.ContainsFunc(t.copies, func(o *plannedMember) bool { return o.host == s.host }) {
 			continue
 		}
 		for i, value := range s.tags {
-			if value == "" || slices.ContainsFunc(t.copies, func(o *seat) bool { return o.tags[i] == value }) {
+			if value == "" || slices.ContainsFunc(t.copies, func(o *plannedMember) bool { return o.tags[i] == value }) {
 				alike++
 			}
 		}

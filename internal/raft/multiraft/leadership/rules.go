@@ -19,7 +19,7 @@ func (s *State) Tick(o *Observation) Decision {
 	if s.silent++; o.Leads {
 		s.silent = 0
 	}
-	s.watchSickLeader(o)
+	s.watchDegradedLeader(o)
 	do := s.idle(o)
 	switch {
 	case do == Sleep:
@@ -43,9 +43,9 @@ func (s *State) AfterTick(o *Observation) Decision {
 	}
 	switch {
 	case o.Leads:
-		return s.handOver(o)
-	case o.Leader != 0 && o.Health != Fit && o.Now%ReportTicks == 0:
-		return Decision{Do: ReportUnfit}
+		return s.transferLeadership(o)
+	case o.Leader != 0 && o.Health != Eligible && o.Now%ReportTicks == 0:
+		return Decision{Do: ReportIneligible}
 	case s.deposes(o):
 		s.deposeFrom = o.Now + deposeInterval*s.election
 		return Decision{Do: Depose}
@@ -117,12 +117,12 @@ func (s *State) forgetSilentLeader(o *Observation) Action {
 // without a leader. The replica picks a random tick in each timeout. With fixed ticks, two replicas
 // could split the votes in every election.
 func (s *State) lastResort(o *Observation) Action {
-	patience := uint64(DamagedPatience)
+	campaignDelay := uint64(DamagedCampaignDelay)
 	if o.Health != Damaged {
-		patience = NodeUnfitPatience
+		campaignDelay = IneligibleCampaignDelay
 	}
 	round := s.silent / s.election
-	if round >= patience && s.silent%s.election == rand.NewPCG(s.spread, round).Uint64()%s.election {
+	if round >= campaignDelay && s.silent%s.election == rand.NewPCG(s.spread, round).Uint64()%s.election {
 		return Campaign
 	}
 	return Nothing

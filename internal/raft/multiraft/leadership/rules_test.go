@@ -30,7 +30,7 @@ func leads(r *replica) {
 }
 func busy(r *replica)        { r.Busy = true }
 func damaged(r *replica)     { r.Health = Damaged }
-func fullDisk(r *replica)    { r.Health = NodeUnfit }
+func fullDisk(r *replica)    { r.Health = NodeIneligible }
 func stalled(r *replica)     { r.LogStalled = true }
 func onlyVoter(r *replica)   { r.Voters = []uint64{2} }
 func leaves(r *replica)      { r.Voters, r.Joint = []uint64{1, 3}, true }
@@ -41,7 +41,7 @@ func node(n int32, s NodeState) change { return func(r *replica) { r.Nodes[n] = 
 func match(i int, to uint64) change    { return func(r *replica) { r.Others[i].Match = to } }
 func silent(i int) change              { return func(r *replica) { r.Others[i].Active = false } }
 func learner(i int) change             { return func(r *replica) { r.Others[i].Learner = true } }
-func reports(id uint64) change         { return func(r *replica) { r.HeardFitness(id, Damaged, 1000) } }
+func reports(id uint64) change         { return func(r *replica) { r.HeardEligibility(id, Damaged, 1000) } }
 
 func (d Decision) text() string {
 	if d.Do.Has(Transfer) {

@@ -7,10 +7,10 @@ const (
 	// Leniency is how long a silent replica on a live node counts as slow.
 	Leniency = 5
 	// DamagedCampaignDelay is how long a corrupt replica waits for a leader before it campaigns.
-	DamagedPatience = 20
+	DamagedCampaignDelay = 20
 	// IneligibleCampaignDelay is the same on an ineligible node. Such a replica can serve all
 	// records.
-	NodeUnfitPatience = 3
+	IneligibleCampaignDelay = 3
 	// yieldInterval is how often a leader that should not lead tries to transfer leadership.
 	yieldInterval = 2
 )
@@ -53,7 +53,7 @@ type State struct {
 
 	// The leader, which may be this replica, has been sidelined for degradedLeader ticks. This
 	// replica deposes none before the tick deposeFrom.
-	sickLeader, deposeFrom uint64
+	degradedLeader, deposeFrom uint64
 
 	// A leader's knowledge of its followers.
 	answered   uint64            // a bit for each voter that has answered lately
@@ -103,8 +103,8 @@ type report struct {
 }
 
 // HeardEligibility records another replica's report.
-func (s *State) HeardFitness(replica uint64, health Health, now uint64) {
-	if health == Fit {
+func (s *State) HeardEligibility(replica uint64, health Health, now uint64) {
+	if health == Eligible {
 		delete(s.reports, replica)
 		return
 	}
@@ -115,11 +115,11 @@ func (s *State) HeardFitness(replica uint64, health Health, now uint64) {
 }
 
 // Ineligible says whether another replica has lately reported that it should not lead.
-func (s *State) Unfit(replica, now uint64) bool { return s.reports[replica].until > now }
+func (s *State) Ineligible(replica, now uint64) bool { return s.reports[replica].until > now }
 
 // Damaged says whether another replica has lately reported corruption.
 func (s *State) Damaged(replica, now uint64) bool {
-	return s.Unfit(replica, now) && s.reports[replica].health == Damaged
+	return s.Ineligible(replica, now) && s.reports[replica].health == Damaged
 }
 
 // LeaderChanged records a new term or leader. Either may end this replica's campaigns.
@@ -140,5 +140,5 @@ func (s *State) NeedsTicks(now uint64) bool {
 			return true
 		}
 	}
-	return s.wanted.until > 0 || now < s.campaignUntil || s.sickLeader > 0
+	return s.wanted.until > 0 || now < s.campaignUntil || s.degradedLeader > 0
 }

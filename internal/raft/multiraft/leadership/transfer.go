@@ -20,15 +20,15 @@ func (s *State) TransferAsked(o *Observation, node int32) Decision {
 // HealthChanged decides about a replica that has become eligible or ineligible to lead.
 func (s *State) HealthChanged(o *Observation) Decision {
 	s.silent, s.yieldedAt = 0, 0
-	if o.Health != Fit && o.Leads {
+	if o.Health != Eligible && o.Leads {
 		return s.yield(o)
 	}
 	return Decision{}
 }
 
 // transferLeadership is AfterTick for a leader. A transfer that was asked for comes first.
-func (s *State) handOver(o *Observation) (d Decision) {
-	if o.Now > s.yieldedAt+yieldInterval*s.election || s.sickLeader == 1 {
+func (s *State) transferLeadership(o *Observation) (d Decision) {
+	if o.Now > s.yieldedAt+yieldInterval*s.election || s.degradedLeader == 1 {
 		switch {
 		case s.shouldNotLead(o):
 			d = s.yield(o)

@@ -24,9 +24,9 @@ const (
 type Health uint8
 
 const (
-	Fit       Health = iota
-	NodeUnfit        // its node should lead nothing; it can serve all records
-	Damaged          // it can't serve all records
+	Eligible       Health = iota
+	NodeIneligible        // its node should lead nothing; it can serve all records
+	Damaged               // it can't serve all records
 )
 
 // Role is a replica's state in the raft library.
@@ -66,7 +66,7 @@ type Observation struct {
 	Members []Member
 	Nodes   map[int32]NodeState
 	Others  []Progress // by ascending id; empty unless Leads
-	Sickness
+	NodeHealth
 
 	// Only Tick and AfterTick read the rest.
 	LastIndex   uint64
@@ -101,15 +101,15 @@ type Action uint16
 const Nothing Action = 0
 
 const (
-	WakeLeader    Action = 1 << iota // ask the leader for a heartbeat, because it may be asleep
-	KeepFollowers                    // have raft count the voters on live nodes as active
-	Tick                             // give raft the tick
-	ForgetLeader                     // have raft grant pre-votes again
-	Campaign                         // begin a pre-vote
-	Depose                           // begin an election in which followers vote although they hear their leader
-	Transfer                         // make Decision.To the leader
-	ReportUnfit                      // tell the leader that this replica should not lead
-	Sleep                            // tell the others on live nodes to sleep, and sleep
+	WakeLeader       Action = 1 << iota // ask the leader for a heartbeat, because it may be asleep
+	KeepFollowers                       // have raft count the voters on live nodes as active
+	Tick                                // give raft the tick
+	ForgetLeader                        // have raft grant pre-votes again
+	Campaign                            // begin a pre-vote
+	Depose                              // begin an election in which followers vote although they hear their leader
+	Transfer                            // make Decision.To the leader
+	ReportIneligible                    // tell the leader that this replica should not lead
+	Sleep                               // tell the others on live nodes to sleep, and sleep
 )
 
 // Has says whether b is in the set.

@@ -24,12 +24,12 @@ import (
 //
 // Cache is safe for concurrent use.
 type Cache struct {
-	fs      vfs.FS
-	maxOpen int                                    // clean files are closed above this
-	take    func(path string, sent time.Time) bool // see SetReuse
-	room    func(bytes int64, canWait bool) error  // see SetCapacityCheck
-	spans   atomic.Int32                           // that were not released
-	hardMax int                                    // dirty files are closed, too, above this
+	fs            vfs.FS
+	maxOpen       int                                    // clean files are closed above this
+	take          func(path string, sent time.Time) bool // see SetReuse
+	capacityCheck func(bytes int64, canWait bool) error  // see SetCapacityCheck
+	spans         atomic.Int32                           // that were not released
+	hardMax       int                                    // dirty files are closed, too, above this
 
 	mu     sync.Mutex
 	ready  sync.Cond // a slot is no longer busy
@@ -53,15 +53,17 @@ func NewCache(fs vfs.FS, maxOpen int) *Cache {
 // copies of segments, and batches fetched from another replica. They must not take the space that
 // committed records need. An error must match syscall.ENOSPC. canWait says that compaction asks,
 // which may leave more space to others. Call SetCapacityCheck before the first log is opened.
-func (f *Cache) SetRoom(room func(bytes int64, canWait bool) error) { f.room = room }
+func (f *Cache) SetCapacityCheck(capacityCheck func(bytes int64, canWait bool) error) {
+	f.capacityCheck = capacityCheck
+}
 
 // CheckCapacity returns an error like that of a full disk if this many bytes must not be written to
 // dir now: see SetCapacityCheck.
-func (f *Cache) HasRoom(dir string, bytes int64, canWait bool) error {
-	if f.room == nil {
+func (f *Cache) CheckCapacity(dir string, bytes int64, canWait bool) error {
+	if f.capacityCheck == nil {
 		return nil
 	}
-	return WrapIO("copy to", dir, f.room(bytes, canWait))
+	return WrapIO("copy to", dir, f.capacityCheck(bytes, canWait))
 }
 
 // FS returns the file system.

@@ -1,0 +1,221 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/internal/cluster/health"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/request"
+)
+
+// Clients ask any broker that they know for metadata, and prefer one to which they are connected. So
+// they are steered away from degraded or network-partitioned nodes, whose responses may be slow or
+// stale:
+//
+//   - A degraded node that leads nothing is left out of the list of brokers, as a stopped one is.
+//   - A node that is network-partitioned lists all brokers, because it can't tell whether they are
+//     down. A client that knew only this node could never leave it.
+//   - A node that is degraded or network-partitioned may not have heard of a leader or a topic. It
+//     gives a new connection one incomplete response, so that the client learns the broker list. It
+//     closes any other connection instead of sending such a response, and the client then asks another
+//     broker.
+//   - Requests for the controller would wait until their timeout at a node that is network-partitioned,
+//     or whose disk hangs. On connections opened before the failure, requests in flight time out at
+//     once, and the next one closes the connection.
+//   - In proxy mode a node that is degraded or network-partitioned closes connections
+//     (request.Env.ShouldEvict), so that the load balancer can give them to other nodes.
+
+// errAskAnother closes a connection without a response or a log message.
+var errAskAnother = fmt.Errorf("another node can serve the client better: %w", net.ErrClosed)
+
+// evictionState decides whether a degraded or network-partitioned node keeps a connection open.
+type evictionState struct {
+	opened time.Time
+	// toldLeaderless is set once the connection has had its one incomplete response. Only the second stage
+	// uses it.
+	toldLeaderless bool
+}
+
+// inBrokerList reports whether a response lists a node even if it leads none of the requested
+// partitions.
+func (b *Broker) inBrokerList(rc *request.Context, node int32) bool {
+	cluster := b.env.Cluster
+	if h := cluster.Health(); b.redirectsClient(rc) && (h.CutOff || slices.Contains(h.Healthy, node)) {
+		return true
+	}
+	return request.Healthy(cluster, node) || cluster.Live(node) && cluster.LeadsAny(node)
+}
+
+// redirectsClient says whether this node is degraded or network-partitioned, and sends the client to
+// the other nodes.
+func (b *Broker) redirectsClient(rc *request.Context) bool {
+	return b.env.Cluster.Health().Unhealthy() && !ownTool(rc) && !rc.Mode.OneAddress
+}
+
+func ownTool(rc *request.Context) bool {
+	return rc.Client() == adminapi.CommandLineClient || rc.Client() == adminapi.ConsoleClient
+}
+
+// substituteController returns the node that a redirected client should send admin requests to: a
+// healthy node or, if this node is network-partitioned, one that it can't reach. Some of those may be
+// down, so the choice rotates.
+func (b *Broker) substituteController(img *metadata.Image, rc *request.Context) (node int32, ok bool) {
+	if !b.redirectsClient(rc) {
+		return -1, false
+	}
+	h := b.env.Cluster.Health()
+	nodes := slices.DeleteFunc(sortedNodes(img), func(n *metadata.Node) bool {
+		_, listens := rc.Mode.Endpoint(n)
+		if h.CutOff {
+			return !listens || b.env.Cluster.Live(n.ID)
+		}
+		return !listens || !slices.Contains(h.Healthy, n.ID)
+	})
+	if len(nodes) == 0 {
+		return -1, false
+	}
+	return nodes[rc.Received.Second()%len(nodes)].ID, true
+}
+
+// mustKeepOpen says whether closing the connection would lose records that this node can still forward.
+func (c *conn) mustKeepOpen() bool {
+	return !c.b.env.Cluster.Health().CutOff && c.produce.Unacknowledged()
+}
+
+func (c *conn) shouldEvict() bool { return c.b.env.ShouldEvict(c.eviction.opened, c.mode) }
+
+// handleOrEvict runs the handler. It cancels a request for the controller, as if it had timed out, once
+// the connection should be evicted or this node has left the broker list.
+func (c *call) handleOrEvict(ctx context.Context) (kmsg.Response, error) {
+	b, rc := c.conn.b, &c.rc
+	forController := apis[rc.Key].administers() || rc.Key == int16(kmsg.InitProducerID)
+	if !forController || ownTool(rc) || c.conn.mustKeepOpen() {
+		return c.handle(b, ctx, rc, c.req)
+	}
+	self := b.env.Cluster.NodeID()
+	mustEvict := func() bool { return c.conn.shouldEvict() || b.redirectsClient(rc) && !b.inBrokerList(rc, self) }
+	if mustEvict() {
+		return nil, errAskAnother
+	}
+	if req, ok := c.req.(*kmsg.InitProducerIDRequest); ok && req.TransactionalID == nil && b.redirectsClient(rc) {
+		return c.handleBriefly(ctx) // Producers ask any broker for their ids.
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	watcher := clock.Group{Clock: b.env.Clock}
+	watcher.Go(func() {
+		if b.env.Cluster.Await(ctx, mustEvict) == nil {
+			cancel()
+		}
+	})
+	defer watcher.Wait()
+	defer cancel()
+	return c.handle(b, ctx, rc, c.req)
+}
+
+// handleBriefly runs the handler, and closes the connection if that takes longer than
+// access.DegradedWait.
+func (c *call) handleBriefly(ctx context.Context) (kmsg.Response, error) {
+	ctx, cancel := clock.WithTimeout(ctx, c.conn.b.env.Clock, access.DegradedWait)
+	defer cancel()
+	resp, err := c.handle(c.conn.b, ctx, &c.rc, c.req)
+	if ctx.Err() != nil {
+		return nil, errAskAnother
+	}
+	return resp, err
+}
+
+// closesInstead reports whether to close the connection instead of sending the response.
+func (c *conn) closesInstead(rc *request.Context, resp kmsg.Response) bool {
+	if !c.b.env.Cluster.Health().Unhealthy() || c.mustKeepOpen() {
+		return false
+	}
+	if c.mode.OneAddress {
+		return c.shouldEvict() && rc.Key == int16(kmsg.Fetch) // Package produce evicts producers.
+	}
+	if !c.b.redirectsClient(rc) || !lacksLeader(resp) && !c.b.mayMissTopic(resp) {
+		return false
+	}
+	told := c.eviction.toldLeaderless
+	c.eviction.toldLeaderless = true
+	return c.shouldEvict() || told
+}
+
+// mayMissTopic says whether an answer calls a topic unknown, while other nodes may have later metadata.
+func (b *Broker) mayMissTopic(resp kmsg.Response) bool {
+	unknown := func(t kmsg.MetadataResponseTopic) bool {
+		return t.ErrorCode != 0 && kerr.IsRetriable(kerr.ErrorForCode(t.ErrorCode))
+	}
+	if m, ok := resp.(*kmsg.MetadataResponse); !ok || !slices.ContainsFunc(m.Topics, unknown) {
+		return false
+	}
+	cluster := b.env.Cluster
+	ahead := func(node int32) bool { return cluster.ImageIndex(node) > cluster.Image().Index }
+	return cluster.Health().CutOff || slices.ContainsFunc(cluster.Health().Healthy, ahead)
+}
+
+// lacksLeader says whether an answer fails to name the leader of a partition, or a coordinator.
+func lacksLeader(resp kmsg.Response) bool {
+	switch resp := resp.(type) {
+	case *kmsg.MetadataResponse:
+		return slices.ContainsFunc(resp.Topics, func(t kmsg.MetadataResponseTopic) bool {
+			return slices.ContainsFunc(t.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader < 0 })
+		})
+	case *kmsg.FindCoordinatorResponse:
+		return resp.NodeID < 0 || slices.ContainsFunc(resp.Coordinators, func(c kmsg.FindCoordinatorResponseCoordinator) bool { return c.NodeID < 0 })
+	}
+	return false
+}
+
+// describeHealth answers adminapi.HealthTag.
+func (b *Broker) describeHealth(rc *request.Context, asked, answer *kmsg.Tags) {
+	if !adminapi.Has(asked, adminapi.HealthTag) || !b.guard.Sees(rc.Subject, auth.Describe, auth.Cluster, auth.ClusterName) {
+		return
+	}
+	out := adminapi.Health{Node: b.env.Cluster.NodeID(), UnknownRacks: b.unknownRacks(b.env.Cluster.Image())}
+	for _, f := range b.env.Cluster.Health().Degraded {
+		s := adminapi.Degradation{
+			Node: f.Node, Cause: f.Cause.String(), DelayMillis: f.Delay.Milliseconds(), OthersMillis: f.Others.Milliseconds(),
+			ProbationMillis: f.Probation.Milliseconds(),
+		}
+		if f.Cause == health.BrokenLink {
+			s.Peer = &f.Peer
+		}
+		out.Degraded = append(out.Degraded, s)
+	}
+	if b.cfg.Clocks != nil {
+		out.Clocks = b.cfg.Clocks()
+	}
+	adminapi.Put(answer, adminapi.HealthTag, out)
+}
+
+// unknownRacks returns the first few preferred leader racks that contain no node.
+func (b *Broker) unknownRacks(img *metadata.Image) []string {
+	const most = 10
+	unknown := map[string]bool{}
+	add := func(list string) {
+		for _, rack := range config.SplitList(list) {
+			unknown[rack] = true
+		}
+	}
+	add(b.configLayers(img).BrokerValue(config.DefaultLeaderRacks))
+	for _, t := range img.Topics.All() {
+		add(t.Configs[config.LeaderRacks])
+	}
+	for _, n := range img.Nodes {
+		delete(unknown, n.Rack)
+	}
+	return slices.Sorted(maps.Keys(unknown))[:min(len(unknown), most)]
+}

@@ -1,0 +1,56 @@
+package produce
+
+import (
+	"fmt"
+	"net"
+
+	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/kafka/request"
+)
+
+// Two kinds of producers can't be redirected (redirects): those in proxy mode, and those that pipeline
+// batches without sequences. Their batches would go on passing through a node that is degraded or
+// network-partitioned. So that node closes their connections, after the answers to all earlier
+// requests, as it does when it stops. A producer with acks=0 stays, because it would lose the records
+// that are on their way.
+
+// errEvicted ends a connection without a line in the log.
+var errEvicted = fmt.Errorf("another node can serve the producer better: %w", net.ErrClosed)
+
+// evicted reports whether to close the connection instead of handling this request.
+func (c *produceCall) evicted() bool {
+	if c.req.Acks == 0 {
+		c.conn.unacknowledged.Store(true)
+	}
+	if !c.conn.evicted && c.req.Acks != 0 && c.e.env.ShouldEvict(c.conn.opened, c.rc.Mode) {
+		c.conn.evicted = c.wouldForward()
+	}
+	return c.conn.evicted
+}
+
+// wouldForward says whether the request has a batch for another leader that can't be redirected.
+func (c *produceCall) wouldForward() bool {
+	cluster := c.e.env.Cluster
+	for i := range c.req.Topics {
+		rt := &c.req.Topics[i]
+		t, kerror := request.FindTopic(c.img, c.rc.Version >= 13, rt.Topic, rt.TopicID)
+		if kerror != nil {
+			continue
+		}
+		for _, rp := range rt.Partitions {
+			p, kerror := request.FindPartition(t, rp.Partition)
+			if kerror != nil {
+				continue
+			}
+			leader, _ := cluster.Leader(p.Group)
+			if leader != cluster.NodeID() && (c.rc.Mode.OneAddress || proxy.SequenceOf(rp.Records).Producer < 0) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// Unacknowledged says whether the connection has carried records with acks=0. It may be called from any
+// goroutine.
+func (c *Conn) Unacknowledged() bool { return c.unacknowledged.Load() }

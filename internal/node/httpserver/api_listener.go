@@ -1,0 +1,168 @@
+package httpserver
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/netlimit"
+)
+
+// maxLogins is how many checked passwords are remembered.
+const maxLogins = 4096
+
+// APIConfig configures the listener of an HTTP API: the schema registry or the gateway. Fields without a
+// comment are as in Config.
+type APIConfig struct {
+	Addr       string
+	Logger     *slog.Logger
+	TLS        *tls.Config
+	Identities Identities
+	Audit      *auth.Audit
+	Hosts      []string
+	// Open admits unauthenticated clients as auth.Anonymous.
+	Open bool
+	// Refuses returns the authentication methods that this API rejects.
+	Refuses func() AuthMethods
+	// Users returns the users of the cluster.
+	Users func() *auth.Users
+	// Policy returns the ACLs in force, nil if they are off. It fails if ACLs or users matter for a
+	// client, and the node can't find out whether they have changed.
+	Policy func(ctx context.Context, loggedIn bool) (*auth.Policy, error)
+}
+
+// apiListener is the listener of an HTTP API. It authenticates the clients.
+type apiListener struct {
+	APIConfig
+	port    string // the prefix of the API's flags
+	title   string // the API's name in messages
+	server  *Config
+	guard   *guard
+	ln      *netlimit.Listener
+	origins http.CrossOriginProtection
+
+	salt   string
+	mu     sync.Mutex
+	logins map[[sha256.Size]byte][]byte // the ClientKey for a salted user and password
+}
+
+// listenAPI opens an apiListener with a connection limit.
+func listenAPI(cfg APIConfig, port, title string, connections int) (*apiListener, error) {
+	inner, err := net.Listen("tcp", cfg.Addr)
+	if err != nil {
+		return nil, fmt.Errorf("%s address %s: %w (another --%s-addr, or none)", title, cfg.Addr, err, port)
+	}
+	server := &Config{Logger: cfg.Logger, TLS: cfg.TLS, Identities: cfg.Identities, Audit: cfg.Audit, Hosts: cfg.Hosts}
+	return &apiListener{
+		APIConfig: cfg, port: port, title: "the " + title, server: server, guard: newGuard(server),
+		ln:   netlimit.New(inner, netlimit.Config{Total: connections, PerAddr: connections * 3 / 4}),
+		salt: rand.Text(), logins: map[[sha256.Size]byte][]byte{},
+	}, nil
+}
+
+// principal returns the visitor's name in ACLs.
+func (v *Visitor) principal() auth.Principal {
+	switch {
+	case v.User != "":
+		return auth.User(v.User)
+	case v.Certificate != "":
+		return auth.User(v.Certificate)
+	}
+	return auth.Anonymous
+}
+
+// admit returns the sender of a request, and the ACLs in force.
+func (d *apiListener) admit(r *http.Request) (*Visitor, *auth.Policy, error) {
+	if d.origins.Check(r) != nil {
+		return nil, nil, &refusal{http.StatusForbidden, "cross-origin requests may not change anything through " + d.title}
+	}
+	policy, err := d.Policy(r.Context(), r.Header.Get("Authorization") != "")
+	if err != nil {
+		return nil, nil, &refusal{http.StatusServiceUnavailable, err.Error()}
+	}
+	v := &Visitor{Connection: auth.Connection{Remote: remoteOf(r)}}
+	if err := d.identify(v, r); err != nil {
+		var claimed auth.Principal
+		if v.User != "" {
+			claimed = v.principal()
+		}
+		d.Audit.LoginRefused(d.guard.attempt(claimed, r), err.Error())
+		return nil, nil, err
+	}
+	return v, policy, nil
+}
+
+// identify authenticates the visitor. After an error, v.User is the user that the client claims to be.
+func (d *apiListener) identify(v *Visitor, r *http.Request) error {
+	var refuses AuthMethods
+	if secureOf(r) != nil || r.Header.Get("Authorization") != "" {
+		refuses = d.Refuses()
+	}
+	if user, password, ok := r.BasicAuth(); ok && user != "" {
+		if secureOf(r) == nil && !overLoopback(r) {
+			return errPlain
+		}
+		v.User = user
+		if refuses.Passwords {
+			return d.methodRejected()
+		}
+		return d.checkPassword(r, user, password)
+	}
+	switch err := d.guard.authenticate(v, r, refuses); {
+	case errors.Is(err, errNoTokens):
+		return d.methodRejected()
+	case err != nil, v.Certificate != "":
+		return err
+	case !d.Open:
+		return errUnauthenticated
+	case fromPage(r) && !d.guard.knowsHost(r.Host): // see guard.rebindingRisk
+		return errHost
+	}
+	return nil
+}
+
+// fromPage says whether a web page may have made a request. Browsers name the page's origin in every
+// request but a GET or a HEAD. Programs such as PowerShell call themselves Mozilla too, and Node names a
+// language as browsers do.
+func fromPage(r *http.Request) bool {
+	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
+	return r.Header.Get("Origin") != "" || reads && strings.HasPrefix(r.UserAgent(), "Mozilla/")
+}
+
+func (d *apiListener) methodRejected() error {
+	return &refusal{http.StatusForbidden, "no Kafka listener of this node authenticates clients by a password or a token " +
+		"alone, so " + d.title + " accepts it only with --" + d.port + "-access users"}
+}
+
+// checkPassword verifies a password, which takes milliseconds. It caches a success for as long as the user
+// keeps that password.
+func (d *apiListener) checkPassword(r *http.Request, user, password string) error {
+	login := sha256.Sum256([]byte(d.salt + user + ":" + password))
+	d.mu.Lock()
+	key := d.logins[login]
+	d.mu.Unlock()
+	if key != nil && d.Users().Proves(user, key) {
+		return nil
+	}
+	if err := d.guard.check(r.Context(), user, password); err != nil {
+		return err
+	}
+	d.Audit.LoggedIn(d.guard.attempt(auth.User(user), r), "a password for "+d.title)
+	key = d.Users().ClientKey(user, password)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(d.logins) >= maxLogins {
+		clear(d.logins)
+	}
+	d.logins[login] = key
+	return nil
+}

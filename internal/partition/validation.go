@@ -1,0 +1,28 @@
+package partition
+
+import "github.com/chronik-go/chronik/internal/storage/record"
+
+// ValidationResult is the result of validating a batch before it reaches its partition.
+type ValidationResult struct {
+	// Faults, if there are any, cause the batch to be rejected with ErrInvalidRecord. The retry of
+	// a stored batch still succeeds, because its producer would otherwise consider stored records
+	// lost.
+	Faults []RecordError
+	// Surveyed saves the partition from reading the records again. It may be nil.
+	Surveyed *record.Surveyed
+}
+
+// ProduceValidated is ProduceIn for a batch with a validation result, or ProduceTransactional if t
+// is not nil.
+func (p *Partition) ProduceValidated(term uint64, t *Transaction, v ValidationResult, records []byte, done func(ProduceResult)) {
+	p.produceIn(term, t, v, records, done)
+}
+
+// isRetry reports whether a batch repeats one that is stored or in flight. mu is held.
+func (p *Partition) isRetry(h *record.Header) bool {
+	if h.ProducerID < 0 {
+		return false
+	}
+	original, _ := p.producer(h.ProducerID).CheckSequence(h.ProducerEpoch, h.BaseSequence, h.LastSequence())
+	return original != nil
+}

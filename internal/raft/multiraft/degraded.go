@@ -1,0 +1,26 @@
+package multiraft
+
+import (
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
+)
+
+// SetNodeHealth sets which nodes are degraded, and which are healthy. A node that is down is
+// neither. A replica on a degraded node does not lead while the voters on healthy nodes are a
+// majority (rule 26). The slices must not be changed afterwards.
+func (s *Service) SetNodeHealth(degraded, healthy []int32) {
+	s.nodeHealth.Store(&leadership.NodeHealth{Degraded: degraded, Healthy: healthy})
+	s.postAll(event{kind: evNodeHealth})
+}
+
+// nodeHealthChanged wakes the Raft groups whose leaders are degraded. All others may go on
+// sleeping.
+func (sh *shard) nodeHealthChanged() {
+	sh.nodeHealth = *sh.svc.nodeHealth.Load()
+	for _, r := range sh.replicas {
+		if slices.Contains(sh.nodeHealth.Degraded, r.view.Load().leaderNode) {
+			r.wake()
+		}
+	}
+}

@@ -1,0 +1,76 @@
+package leadership
+
+import "slices"
+
+// NodeHealth lists the nodes that the cluster considers degraded (gray failure) and healthy. A node
+// that is down is in neither list.
+type NodeHealth struct{ Degraded, Healthy []int32 }
+
+// deposeInterval is the least time between two attempts of a follower to depose a degraded leader,
+// in election timeouts. A degraded replica is elected again if no other can be, and must then be
+// left to serve.
+const deposeInterval = 30
+
+// sidelined says whether a replica is on a degraded node, and the voters on healthy nodes are a
+// majority without it.
+func (o *Observation) sidelined(replica uint64) bool {
+	if len(o.Degraded) == 0 {
+		return false
+	}
+	if node, _ := o.NodeOf(replica); !slices.Contains(o.Degraded, node) {
+		return false
+	}
+	healthy := 0
+	for _, id := range o.Voters {
+		if o.onHealthyNode(id) {
+			healthy++
+		}
+	}
+	return healthy > len(o.Voters)/2
+}
+
+func (o *Observation) onHealthyNode(replica uint64) bool {
+	node, _ := o.NodeOf(replica)
+	return slices.Contains(o.Healthy, node)
+}
+
+// shouldNotLead says whether this replica is ineligible or sidelined.
+func (s *State) shouldNotLead(o *Observation) bool {
+	return o.Health != Eligible || o.sidelined(s.self)
+}
+
+// passesOver reports whether another replica is ineligible or sidelined, as far as this leader
+// knows.
+func (s *State) passesOver(o *Observation, replica uint64) bool {
+	return s.Ineligible(replica, o.Now) || o.sidelined(replica)
+}
+
+// watchDegradedLeader counts the ticks for which the leader has been sidelined.
+func (s *State) watchDegradedLeader(o *Observation) {
+	if o.sidelined(o.Leader) {
+		s.degradedLeader++
+		return
+	}
+	if s.degradedLeader >= s.election-SuccessionTicks && o.Leader == 0 && o.Role == Follower {
+		// Another follower has deposed it, and loses the election if this one has the longer log.
+		s.campaignFrom = o.Now + SuccessionTicks
+		s.campaignUntil = s.campaignFrom + s.election
+	}
+	s.degradedLeader = 0
+}
+
+// deposes says whether this follower takes the leadership from a sidelined leader now. That leader
+// has had an election timeout to transfer leadership. It can't if its entries reach no follower,
+// although its heartbeats do. The healthy voters try in the order of their ids.
+func (s *State) deposes(o *Observation) bool {
+	if s.degradedLeader < s.election || o.Now < s.deposeFrom || s.shouldNotLead(o) || !o.stays(s.self) {
+		return false
+	}
+	turn := s.election
+	for _, id := range o.Voters {
+		if id < s.self && o.onHealthyNode(id) {
+			turn += SuccessionTicks
+		}
+	}
+	return s.degradedLeader >= turn
+}

@@ -1,0 +1,65 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// errNoDeadLetterStatus stands for the answer of Kafka, or of a node of release 0.4.0.
+var errNoDeadLetterStatus = errors.New("the node does not report on dead letters")
+
+func (s *Cluster) deadLetterStatus(ctx context.Context, q adminapi.DeadLetterQuery) (*adminapi.DeadLetterStatus, error) {
+	return describeTagged[adminapi.DeadLetterStatus](ctx, s, adminapi.DeadLetterTag, q, errNoDeadLetterStatus)
+}
+
+// addDeadLetterStatuses adds a status to share groups for each topic whose dead letters can't be
+// written.
+func (s *Cluster) addDeadLetterStatuses(ctx context.Context, groups []GroupDetail) {
+	jobs := map[string][]string{}
+	for _, g := range groups {
+		for _, p := range g.Partitions {
+			jobs[g.Group] = append(jobs[g.Group], p.Topic)
+		}
+		jobs[g.Group] = slices.Compact(jobs[g.Group])
+	}
+	status, err := s.deadLetterStatus(ctx, adminapi.DeadLetterQuery{Jobs: jobs})
+	if errors.Is(err, errNoDeadLetterStatus) {
+		return
+	}
+	if err != nil {
+		s.Note("it is not known whether dead letters can be written: " + err.Error())
+		return
+	}
+	for i := range groups {
+		g := &groups[i]
+		refused := status.Refused[g.Group]
+		for _, topic := range slices.Sorted(maps.Keys(refused)) {
+			g.Statuses = append(g.Statuses, fmt.Sprintf("the dead letters of %s can't be written: %s", topic, refused[topic]))
+		}
+	}
+}
+
+// deadLetters reports the groups whose dead-letter writes are not subject to ACLs.
+func (a *Audit) deadLetters(ctx context.Context, s *Cluster) error {
+	status, err := s.deadLetterStatus(ctx, adminapi.DeadLetterQuery{Unchecked: true})
+	if errors.Is(err, errNoDeadLetterStatus) {
+		a.Note("Upgrade all nodes, and run the command again.", "a node of an earlier release applies no ACLs to dead letters")
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("the groups with dead letters: %w", err)
+	}
+	for _, group := range slices.Sorted(maps.Keys(status.Unchecked)) {
+		topic := status.Unchecked[group]
+		again := fmt.Sprintf("chronik config alter %s --set %s", Quoted("group:"+group), Quoted(config.DeadLetterTopic+"="+topic))
+		a.Note("If they belong there, run this as a user who may read the jobs and write to the dead-letter topic: "+again,
+			"no ACL applies to the dead letters that group %q sends to %q, because an earlier release has stored that config", group, topic)
+	}
+	return nil
+}
