@@ -145,3 +145,46 @@ func TestTwoSecondsOfSkewDoNotStopBackupsAndCompaction(t *testing.T) {
 		t.Error("scheduled backups and compaction still wait after a day")
 	}
 }
+
+// driftApart stops node 3, and lets node 1 gain five seconds on node 2.
+func (c *cluster) driftApart() {
+	c.stop(3)
+	for range 12 {
+		c.nodes[1].drift += interval / 12
+		c.pass(interval)
+	}
+}
+
+func TestAnImplausibleClockIsIgnoredAtAStartDuringADispute(t *testing.T) {
+	for _, skew := range []time.Duration{-year, year} {
+		c := newCluster(t)
+		c.driftApart()
+		c.nodes[1].skew = skew
+		for _, restarted := range [][]int32{{1}, {1, 2}} {
+			c.stop(restarted...)
+			c.start(restarted...)
+			c.pass(interval)
+			c.pass(interval)
+			if off := c.nodes[2].Clock().Now().Sub(c.correct.Round(0)); off.Abs() > MaxSkew {
+				t.Errorf("after a restart of %v, the timestamps of node 2 are off by %v", restarted, off.Round(time.Hour))
+			}
+		}
+	}
+}
+
+// No peer has seen node 1 run fast or stand still, so nobody has disputed its time.
+func TestAStartingNodeDoesNotTakeTheTimeOfANodeThatDriftedAlone(t *testing.T) {
+	for name, drift := range map[string]time.Duration{"slewed": day / 12, "paused": -day} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t)
+			c.stop(2, 3)
+			c.nodes[1].drift = drift
+			c.pass(day)
+			c.start(2)
+			c.pass(interval)
+			c.pass(interval)
+			c.wantNothingEarly(1)
+			c.wantNothingEarly(2)
+		})
+	}
+}
