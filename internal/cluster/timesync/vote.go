@@ -97,9 +97,21 @@ func (b ballot) candidates() []time.Duration {
 	case ok:
 		return []time.Duration{t}
 	case disputed:
-		return all
+		return b.plausible(all, confirmed)
 	}
 	return confirmed
+}
+
+// plausible returns all times, which begin with this node's, without the unconfirmed ones that are
+// before the saved time, or far from every confirmed time.
+func (b ballot) plausible(all, confirmed []time.Duration) []time.Duration {
+	if !b.current.confirmed && b.beforeFloor(b.machine) {
+		all = all[1:]
+	}
+	return slices.DeleteFunc(all, func(t time.Duration) bool {
+		admits := func(c time.Duration) bool { return (t-c).Abs() <= longOutage || t > c && b.beforeFloor(c) }
+		return !slices.ContainsFunc(confirmed, admits)
+	})
 }
 
 func (b ballot) beforeFloor(t time.Duration) bool { return t < b.floor-MaxSkew }
