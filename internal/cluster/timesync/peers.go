@@ -23,12 +23,11 @@ type Peers interface {
 	PeerVersion(node int32) uint32
 }
 
-// report is the response to rpc.MethodTime. It is encoded as five varints, with times in
+// report is the response to rpc.MethodTime. It is encoded as four varints, with times in
 // milliseconds. Releases up to 0.5.0 send and read only the first.
 type report struct {
-	time      time.Time // the trusted time if that is confirmed, and otherwise the machine's
-	confirmed bool      // see estimate
-	disputed  bool
+	time      time.Time     // the trusted time if that is confirmed, and otherwise the machine's
+	confirmed bool          // see estimate
 	skew      time.Duration // how far the machine's clock is ahead of time
 	postponed time.Duration // how much longer the node postpones deletion
 }
@@ -42,7 +41,6 @@ func (r report) encode() []byte {
 	}
 	b := binary.AppendVarint(nil, r.time.UnixMilli())
 	b = binary.AppendVarint(b, flag(r.confirmed))
-	b = binary.AppendVarint(b, flag(r.disputed))
 	b = binary.AppendVarint(b, r.skew.Milliseconds())
 	return binary.AppendVarint(b, r.postponed.Milliseconds())
 }
@@ -58,7 +56,6 @@ func decodeReport(b []byte) (r report, ok bool) {
 	}
 	r.time = time.UnixMilli(next())
 	r.confirmed = next() == 1
-	r.disputed = next() == 1
 	r.skew = time.Duration(next()) * time.Millisecond
 	r.postponed = time.Duration(next()) * time.Millisecond
 	return r, true
@@ -67,7 +64,7 @@ func decodeReport(b []byte) (r report, ok bool) {
 // Report answers a call of rpc.MethodTime.
 func (m *Monitor) Report() []byte {
 	reading, machine, st := m.source.read()
-	r := report{time: reading, confirmed: st.confirmed, disputed: st.disputed(), postponed: m.postponedFor(st)}
+	r := report{time: reading, confirmed: st.confirmed, postponed: m.postponedFor(st)}
 	if st.confirmed {
 		r.skew = machine - st.likely
 		r.time = reading.Add(-r.skew)
@@ -77,10 +74,10 @@ func (m *Monitor) Report() []byte {
 
 // sample is a peer's report, with its times as offsets.
 type sample struct {
-	node                int32
-	trusted, machine    time.Duration
-	confirmed, disputed bool
-	postponed           time.Duration
+	node             int32
+	trusted, machine time.Duration
+	confirmed        bool
+	postponed        time.Duration
 }
 
 // ask requests a peer's time. ok is false if there is no timely response.
@@ -107,7 +104,7 @@ func (m *Monitor) ask(ctx context.Context, node int32) (_ sample, ok bool) {
 	}
 	return sample{
 		node: node, trusted: offset(r.time), machine: offset(r.time.Add(r.skew)),
-		confirmed: r.confirmed, disputed: r.disputed, postponed: r.postponed,
+		confirmed: r.confirmed, postponed: r.postponed,
 	}, true
 }
 

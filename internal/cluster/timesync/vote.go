@@ -82,12 +82,10 @@ func (b ballot) candidates() []time.Duration {
 		all[0] = b.current.likely
 		confirmed = append(confirmed, b.current.likely)
 	}
-	disputed := b.current.disputed()
 	for _, p := range b.peers {
 		all = append(all, p.trusted)
 		if p.confirmed {
 			confirmed = append(confirmed, p.trusted)
-			disputed = disputed || p.disputed || b.beforeFloor(p.trusted)
 		}
 	}
 	t, ok := agreed(slices.Sorted(slices.Values(all)))
@@ -96,10 +94,9 @@ func (b ballot) candidates() []time.Duration {
 		return all[:1]
 	case ok:
 		return []time.Duration{t}
-	case disputed:
-		return b.plausible(all, confirmed)
 	}
-	return confirmed
+	// A confirmed time does not overrule a starting node's clock, because it may have drifted since.
+	return b.plausible(all, confirmed)
 }
 
 // plausible returns all times, which begin with this node's, without the unconfirmed ones that are

@@ -45,8 +45,8 @@ func TestVote(t *testing.T) {
 			ballot{nodes: 3, current: confirmedAt(-day), machine: -day, peers: []sample{{confirmed: true}}},
 			estimate{earliest: -day, likely: -day, confirmed: true},
 		},
-		"a start beside a disputed time": {
-			ballot{nodes: 3, peers: []sample{{trusted: day, machine: day, confirmed: true, disputed: true}}},
+		"a start beside a time that may have drifted": {
+			ballot{nodes: 3, peers: []sample{{trusted: day, machine: day, confirmed: true}}},
 			estimate{latest: day, confirmed: true},
 		},
 	} {
