@@ -29,6 +29,7 @@ func (l *linked) withoutThird(missed func()) {
 	l.w.Members = nodes[:2]
 	missed()
 	l.recoverFrom(nodes[2])
+	l.Sleep(10 * time.Second)
 }
 
 // recoverFrom kills all nodes, and recovers the cluster from one of them.
@@ -42,7 +43,6 @@ func (l *linked) recoverFrom(survivor *engine.Node) {
 	err := survivor.Recover(nil)
 	l.require(err == nil, "scheduling the recovery: %v", err)
 	survivor.Boot(-1, vfs.LoseUnsynced())
-	l.Sleep(10 * time.Second)
 }
 
 func (l *linked) awaitSavedImage() {
@@ -217,6 +217,11 @@ func TestAMirrorWhoseSourceIsLostIsRecoveredWithTheRecordsOfABackup(t *testing.T
 
 // The survivor is cut off from the controller alone, so its replica is promoted and its metadata are not.
 func TestGroupsSkipNothingAfterAPromotionThatOnlyASurvivingReplicaKnows(t *testing.T) {
+	t.Run("after the recovery", func(t *testing.T) { repeatLostPromotion(t, true) })
+	t.Run("during the recovery", func(t *testing.T) { repeatLostPromotion(t, false) })
+}
+
+func repeatLostPromotion(t *testing.T, wait bool) {
 	mirrored(t, "delete", func(l *linked, _ *source.Partition) {
 		var controlling, leading *engine.Node
 		var name string
@@ -234,6 +239,8 @@ func TestGroupsSkipNothingAfterAPromotionThatOnlyASurvivingReplicaKnows(t *testi
 				}
 			}
 		}
+		l.commit("readers", name, p.End)
+		l.Sleep(time.Second)
 		lost := []*engine.Node{controlling, leading}
 		survivor := l.w.Nodes[slices.IndexFunc(l.w.Nodes, func(n *engine.Node) bool { return !slices.Contains(lost, n) })]
 		l.w.Members = lost
@@ -244,13 +251,16 @@ func TestGroupsSkipNothingAfterAPromotionThatOnlyASurvivingReplicaKnows(t *testi
 		l.awaitSavedImage()
 		l.recoverFrom(survivor)
 
-		l.requirePaused(name)
-		l.commit("readers", name, p.End)
+		if wait {
+			l.Sleep(10 * time.Second)
+			l.requirePaused(name)
+		}
+		l.execute(adminapi.LinkCommand{Verb: "promote", Topics: []string{name}, Force: true, Skip: 1000}, "")
 		l.promote(name, true, 1000)
 		at := l.committed("readers", name, 0).Offset
 		l.require(at == p.End, "the group is moved from offset %d to %d, although the records end at %d", p.End, at, end)
 		next := l.produce(name, 0, 0)
-		l.require(next == end+1000, "the topic continues at offset %d, and not at %d", next, end+1000)
+		l.require(next == end+1000 || !wait && next == end, "the topic continues at offset %d, and not at %d", next, end+1000)
 	}, withBucket)
 }
 
