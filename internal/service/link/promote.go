@@ -163,7 +163,8 @@ func endPromotion(t *metadata.Topic, here reports, now time.Time, o *outcome) (m
 		}
 		m.Ends = append(m.Ends, r.Copied)
 		m.Failed = m.Failed || r.Failed
-		if m.Skip > 0 {
+		// A partition with another end may have records in the gap, from a promotion that a recovery has lost.
+		if m.Skip > 0 && r.End == r.Copied+m.Skip {
 			gaps = append(gaps, group.Gap{Topic: t.ID, Partition: p.Index, From: r.Copied, To: r.Copied + m.Skip})
 		}
 	}

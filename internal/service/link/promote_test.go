@@ -40,7 +40,7 @@ func TestATopicIsOpenedOnlyWhenNoPartitionIsAMirror(t *testing.T) {
 		note   string
 	}{
 		{"both have ended", report{Round: 1, End: 120, Copied: 20}, []int64{10, 20}, ""},
-		{"one had failed", report{Round: 1, Copied: 20, Failed: true}, []int64{10, 20}, ""},
+		{"one had failed", report{Round: 1, End: 120, Copied: 20, Failed: true}, []int64{10, 20}, ""},
 		{"one is still a mirror", report{Round: 1, Active: true}, nil, ""},
 		{"one has no leader", report{}, nil, "partition 1 has no leader"},
 	} {
@@ -48,7 +48,7 @@ func TestATopicIsOpenedOnlyWhenNoPartitionIsAMirror(t *testing.T) {
 		topic.Mirror.Skip = 100
 		topic.Mirror.Ends = []int64{1, 2} // of its adoption
 		var o outcome
-		m, gaps := endPromotion(topic, reports{1: {Round: 1, Copied: 10}, 2: c.second}, second(3), &o)
+		m, gaps := endPromotion(topic, reports{1: {Round: 1, End: 110, Copied: 10}, 2: c.second}, second(3), &o)
 		checkFindings(t, c.name, o, c.note)
 		if (m == nil) != (c.ends == nil) {
 			t.Fatalf("%s: %+v, want the ends %v", c.name, m, c.ends)
