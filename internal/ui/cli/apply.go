@@ -47,8 +47,8 @@ func applyCommand() *cobra.Command {
 	f.BoolVar(&a.check, "check", false, "exit with an error if the cluster differs from the file")
 	f.BoolVar(&a.prune, "prune", false, "also remove the configs, users, ACLs and quotas that are missing from the file's sections")
 	f.BoolVar(&a.loseData, string(clusterfile.LosesData), false,
-		"allow changes that lose data, such as a shorter retention, and let --prune remove a group's delivery delay, "+
-			"key ordering and dead-letter queue")
+		"allow changes that lose data, such as a shorter retention, and let --prune remove a group's delivery delay "+
+			"and key ordering")
 	f.BoolVar(&a.moveKeys, string(clusterfile.MovesKeys), false,
 		"allow adding partitions, which changes the partition that a key maps to")
 	cmd.MarkFlagsMutuallyExclusive("execute", "check")

@@ -65,9 +65,9 @@ func TestPruneKeepsDelayAndOrder(t *testing.T) {
 	kept := map[string]string{config.ShareDeliveryDelay: "0", config.ShareOrder: "key"}
 	for _, file := range []string{"groups: []", "groups: [{name: g}]"} {
 		for name, value := range kept {
-			must(t, "", "config", "alter", "group:g", "--set", name+"="+value)
+			must(t, "", "config", "alter", "group:g", "--set", name+"="+value, "--set", config.DeadLetterTopic+"=dlq.t")
 		}
-		applied(t, file, "--prune --execute", 0, "note: group g keeps share.order")
+		applied(t, file, "--prune --execute", 0, "warning: group g: failed jobs are then dropped")
 		applied(t, file, "--prune --check", 0, "note: group g keeps share.delivery.delay.ms")
 		pruned := configs(t, "group:g")
 		applied(t, file, "--prune --execute --allow-data-loss", 0, "share.order key -> (default)")
@@ -78,15 +78,6 @@ func TestPruneKeepsDelayAndOrder(t *testing.T) {
 			}
 		}
 	}
-}
-
-func TestPruneKeepsTheDeadLetterQueue(t *testing.T) {
-	beside(t)
-	single(t)
-	must(t, "", "config", "alter", "group:g", "--set", config.DeadLetterTopic+"=dlq.t", "--set", config.DeadLetterCopy+"=true")
-	applied(t, "groups: []", "--prune --execute", 0, "note: group g keeps "+config.DeadLetterTopic)
-	applied(t, "groups: []", "--prune --check", 0, "note: group g keeps "+config.DeadLetterCopy)
-	applied(t, "groups: []", "--prune --execute --allow-data-loss", 0, "dlq.t -> (default)")
 }
 
 // Any broker may describe a topic, and any other may lead its partitions.

@@ -21,7 +21,7 @@ import (
 type Options struct {
 	// Prune removes what the file lacks.
 	Prune bool
-	// AllowDataLoss lets Prune also remove the advisory configs, such as a group's delay.
+	// AllowDataLoss lets Prune also remove a group's delay and order.
 	AllowDataLoss bool
 }
 
@@ -165,7 +165,7 @@ func (d *differ) alter(when phase, o owner, want configured, have map[string]str
 		}
 		switch loss, loses := losses[name]; {
 		case !loses:
-		case !wanted && slices.Contains(advisory, name) && !d.AllowDataLoss:
+		case !wanted && slices.Contains(keptByPrune, name) && !d.AllowDataLoss:
 			d.note("%s keeps %s: without it, %s; --%s prunes it", c.subject(), name, loss.Why, LosesData)
 			continue
 		case slices.Contains(advisory, name):

@@ -9,10 +9,13 @@ import (
 )
 
 // advisory are the configs whose losses never fail a plan, because scripts for release 0.5.0 change
-// them without a flag. A value in the file gets a warning. Pruning keeps them, unless AllowDataLoss is set.
+// them without a flag. They get a warning.
 var advisory = []string{
 	config.ShareDeliveryDelay, config.ShareOrder, config.DeadLetterTopic, config.DeadLetterCopy, config.BackupInterval,
 }
+
+// keptByPrune are the configs that pruning removes only with AllowDataLoss, if that loses data.
+var keptByPrune = []string{config.ShareDeliveryDelay, config.ShareOrder}
 
 // passage says when a topic's own configs change, and which configs then delete records.
 type passage struct {
