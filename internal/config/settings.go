@@ -89,7 +89,7 @@ func clusterSettings() []setting {
 			func(n *Node) *string { return &n.MetricsAccess }),
 		text("metrics-token-file", "file", "a file with a bearer token that grants access to metrics only",
 			func(n *Node) *string { return &n.MetricsTokenFile }),
-		boolean("trust-local", "allow clients on this machine to use the console, metrics and profiles without "+
+		boolean("trust-local", "allow clients on this machine to use the console, metrics and pprof without "+
 			"authentication, where other settings permit; set it to false if a proxy runs on this machine",
 			func(n *Node) *bool { return &n.TrustLocal }),
 		word("console-access", "who", "who may use the web console on --admin-addr: everyone, users (authenticated) "+

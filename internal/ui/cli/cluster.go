@@ -37,9 +37,9 @@ func refuseOneAddress(ctx context.Context, c *client.Cluster) error {
 
 func clusterRemove(o *options) *cobra.Command {
 	var do consent
-	cmd := &cobra.Command{Use: "remove NODE", Short: "Permanently remove (decommission) a stopped node", Args: cobra.ExactArgs(1),
-		Long: "Permanently remove a stopped node from the cluster. It must not host any replicas, so reassign them " +
-			"first (chronik reassign). The cluster rejects the node's data directory afterwards. The node id can be " +
+	cmd := &cobra.Command{Use: "remove NODE", Short: "Permanently remove a stopped node", Args: cobra.ExactArgs(1),
+		Long: "Permanently remove a stopped node from the cluster. It must not host any replicas, so drain it " +
+			"first (chronik cluster drain). The cluster rejects the node's data directory afterwards. The node id can be " +
 			"reused with an empty directory. " + consentHelp,
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
 			id, err := parseNode(args[0])

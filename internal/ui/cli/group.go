@@ -155,10 +155,13 @@ func groupSeek(o *options) *cobra.Command {
 	var execute, share bool
 	cmd := &cobra.Command{Use: "seek GROUP --to POSITION", Short: "Reset a group's committed offsets", Args: cobra.ExactArgs(1),
 		Long: "Reset a group's committed offsets. The group must have no active members. Without --execute the command " +
-			"only shows the planned changes. " + client.PositionHelp +
-			". --by shifts each offset forward or back from its committed value. --to-group and --to-file copy the " +
+			"only shows the planned changes.\n\n" + client.PositionHelp +
+			".\n\n--by shifts each offset forward or back from its committed value. --to-group and --to-file copy the " +
 			"offsets from another group or a file. A group that does not exist is created: as a share group with " +
 			"--share, or if share group configs are set for its name, and otherwise as a consumer group.",
+		Example: "  chronik group reset-offsets billing --to earliest --execute      # Kafka's --to-earliest\n" +
+			"  chronik group reset-offsets billing --to 2026-01-31 -t orders    # Kafka's --to-datetime\n" +
+			"  chronik group reset-offsets billing --by -100                    # Kafka's --shift-by",
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
 			g, err := s.Seeker(ctx, args[0], share)
 			if err != nil {

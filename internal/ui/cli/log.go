@@ -65,7 +65,7 @@ func logCommand() *cobra.Command {
 	f := dump.Flags()
 	f.StringVarP(&o.output, "output", "o", "text", "text, or json with one object on each line")
 	f.Int64Var(&o.from, "from", 0, "the offset to start at; in a write-ahead log, the raft index")
-	f.IntVar(&o.most, "max", math.MaxInt, "print at most this many lines; lost files are named after the last record")
+	f.IntVar(&o.most, "max", math.MaxInt, "print at most this many lines; missing files are reported at the end")
 	f.BoolVar(&o.batches, "batches", false, "print batch headers instead of records")
 	f.BoolVar(&committed, "committed", false,
 		"print only what a read_committed consumer sees; with -o json, in the format of produce --input json")

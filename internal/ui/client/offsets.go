@@ -63,7 +63,7 @@ func (s *Cluster) Seeker(ctx context.Context, group string, share bool) (g Seeke
 		if g.Shared {
 			s.Note(fmt.Sprintf("group %s is new, and becomes a share group", group))
 		} else {
-			s.Note(fmt.Sprintf("group %s is new, and becomes a consumer group: for the workers of a queue, add --share", group))
+			s.Note(fmt.Sprintf("group %s is new, and becomes a consumer group: for a share group, add --share", group))
 		}
 	case share:
 		return g, fmt.Errorf("%s is a group of another type: choose another name, leave out --share, or remove it with chronik group delete", group)

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node/httpserver"
 )
@@ -77,6 +78,7 @@ func TestVisitorsWhoHaveLeftMakeRoom(t *testing.T) {
 // lobby is a node at which people log in.
 type lobby struct{ idle }
 
+func (lobby) Clock() clock.Clock  { return clock.System{} }
 func (lobby) ID() int32           { return 1 }
 func (lobby) ClusterID() string   { return "c" }
 func (lobby) Reaches(int32) error { return nil }
