@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // fleet is the load of many applications with default clients: -producers producers with a new key for
@@ -98,12 +100,8 @@ func (f *fleet) assemble(ctx context.Context, work func(context.Context) error) 
 }
 
 func (f *fleet) await(ctx context.Context, what string, done func() bool) error {
-	for began := time.Now(); !done(); time.Sleep(10 * time.Millisecond) {
-		if ctx.Err() != nil || time.Since(began) > time.Minute {
-			return fmt.Errorf("waiting for %s: %w", what, cmp.Or(context.Cause(ctx), context.DeadlineExceeded))
-		}
-	}
-	return context.Cause(ctx)
+	err := poll.Every(10*time.Millisecond).For(time.Minute).Wait(ctx, what, done)
+	return cmp.Or(err, context.Cause(ctx))
 }
 
 func (f *fleet) assembled(ctx context.Context, groups []string) bool {

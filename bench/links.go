@@ -18,6 +18,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/test/harness"
 )
@@ -79,19 +80,11 @@ func (l *linked) order(ctx context.Context, verb, topic string) error {
 	return err
 }
 
-// poll waits until a condition holds, for five minutes at most.
-func poll(ctx context.Context, what string, holds func() bool) error {
-	for end := time.Now().Add(5 * time.Minute); !holds(); time.Sleep(50 * time.Millisecond) {
-		if ctx.Err() != nil || time.Now().After(end) {
-			return fmt.Errorf("waiting for %s: %w", what, cmp.Or(ctx.Err(), context.DeadlineExceeded))
-		}
-	}
-	return nil
-}
+var linkPoller = poll.Every(50 * time.Millisecond).For(5 * time.Minute)
 
 // awaitRecords waits until a topic has so many records.
 func (l *linked) awaitRecords(ctx context.Context, topic string, n int64) error {
-	return poll(ctx, "the records of "+topic, func() bool {
+	return linkPoller.Wait(ctx, "the records of "+topic, func() bool {
 		sum := int64(0)
 		ends, _ := l.admin.Admin.ListEndOffsets(ctx, topic)
 		ends.Each(func(o kadm.ListedOffset) { sum += o.Offset })
@@ -232,7 +225,7 @@ func (l *linked) lag(ctx context.Context) error {
 			acks.add(time.Since(sent))
 		}
 	})
-	if err = cmp.Or(err, poll(ctx, "the last records", func() bool { return unread.Load() == 0 })); err == nil {
+	if err = cmp.Or(err, linkPoller.Wait(ctx, "the last records", func() bool { return unread.Load() == 0 })); err == nil {
 		l.report(fmt.Sprintf("from the source's producer to the mirror's consumer, %d rec/s: %v; to the source's acknowledgement: %v",
 			l.rate, &delays, &acks), p50(&delays), p99(&delays))
 	}
@@ -253,7 +246,7 @@ func (l *linked) promote(ctx context.Context) error {
 	if err := l.order(ctx, "promote", ""); err != nil {
 		return err
 	}
-	err = poll(ctx, "the promotion", func() bool {
+	err = linkPoller.Wait(ctx, "the promotion", func() bool {
 		links, err := l.admin.DescribeLinks(ctx, "")
 		return err == nil && links[0].Mirrors[0].Stage == metadata.Promoted
 	})

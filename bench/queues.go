@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // queue is a new topic with a share group of the same name.
@@ -75,12 +77,7 @@ func (q *queue) member(work func(*kgo.Client, kgo.Fetches), opts ...kgo.Opt) {
 }
 
 func (q *queue) await(what string, every time.Duration, done func() bool) error {
-	for began := time.Now(); !done(); time.Sleep(every) {
-		if q.ctx.Err() != nil || time.Since(began) > q.duration+time.Minute {
-			return fmt.Errorf("waiting for %s: %w", what, cmp.Or(context.Cause(q.ctx), context.DeadlineExceeded))
-		}
-	}
-	return nil
+	return poll.Every(every).For(q.duration+time.Minute).Wait(q.ctx, what, done)
 }
 
 // assemble starts -members members, and waits until all have their final partitions.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
@@ -73,14 +74,12 @@ func (t *tiers) startEmpty(ctx context.Context, flags ...string) (time.Time, err
 
 // until waits for a condition. Its errors count only after ten minutes.
 func until(ctx context.Context, what string, done func() (bool, error)) error {
-	for end := time.Now().Add(10 * time.Minute); ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
-		if ok, err := done(); ok && err == nil {
-			return nil
-		} else if time.Now().After(end) {
+	return poll.Every(100*time.Millisecond).For(10*time.Minute).Retry(ctx, func() error {
+		if ok, err := done(); !ok || err != nil {
 			return errors.Join(fmt.Errorf("%s does not end", what), err)
 		}
-	}
-	return ctx.Err()
+		return nil
+	})
 }
 
 func (t *tiers) awaitBucket(ctx context.Context, what string, done func(*client.Bucket) bool) error {

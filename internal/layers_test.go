@@ -27,7 +27,7 @@ type folder struct {
 
 // folders are the folders of internal/, in the order of their imports: a package may import all earlier folders.
 var folders = []folder{
-	{"testutil", map[string][]string{"docpage": nil, "freeport": nil, "leaktest": nil, "long": nil, "numbered": nil}},
+	{"testutil", map[string][]string{"docpage": nil, "freeport": nil, "leaktest": nil, "long": nil, "numbered": nil, "poll": nil}},
 	{"base", map[string][]string{
 		"clock": nil, "cow": nil, "crc": nil, "defaults": nil, "loglines": nil,
 		"netlimit": nil, "probe": nil, "throttle": nil, "version": nil, "vfs": nil,
@@ -163,7 +163,7 @@ var public = map[string][]string{
 }
 
 // testOnly are the packages that only tests may import.
-var testOnly = []string{"testutil/docpage", "testutil/freeport", "testutil/leaktest", "testutil/long"}
+var testOnly = []string{"testutil/docpage", "testutil/freeport", "testutil/leaktest", "testutil/long", "testutil/poll"}
 
 // upwardTests are the test files that may import one package of a later folder. They check the advice that the
 // command line gives for the state of real nodes.
@@ -173,7 +173,7 @@ var upwardTests = map[string]string{
 	"internal/node/settings_test.go":        "ui/client",
 	"internal/node/share_directors_test.go": "ui/client",
 	"internal/node/share_requeue_test.go":   "ui/client",
-	"internal/node/degraded_test.go":            "ui/client",
+	"internal/node/degraded_test.go":        "ui/client",
 }
 
 // free are the folders outside of internal/ that may import anything.

@@ -47,7 +47,7 @@ func (c *cluster) awaitCopy(ctx context.Context, node, size int) (string, error)
 }
 
 func (c *cluster) awaitBytes(ctx context.Context, node, want int) (has int, err error) {
-	err = retry(ctx, func() error {
+	err = poller.Retry(ctx, func() error {
 		dirs, err := c.admin.DescribeBrokerLogDirs(ctx, int32(node), nil)
 		if err != nil {
 			return err

@@ -59,7 +59,7 @@ func (l *lab) startCluster(ctx context.Context, hosts []int, wrapper ...string) 
 		return nil, err
 	}
 	c.admin = kadm.NewClient(c.client)
-	return c, retry(ctx, func() error {
+	return c, poller.Retry(ctx, func() error {
 		m, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, c.client) // kadm would answer from its cache
 		if err == nil && len(m.Brokers) < len(hosts) {
 			return errors.New("a node has not joined")
@@ -121,7 +121,7 @@ func (c *cluster) createTopic(ctx context.Context, name string, partitions int, 
 	}
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Topics = append(req.Topics, topic)
-	return retry(ctx, func() error {
+	return poller.Retry(ctx, func() error {
 		res, err := req.RequestWith(ctx, c.client)
 		if err != nil {
 			return err
@@ -153,7 +153,7 @@ func (c *cluster) settled(ctx context.Context, topic string) error {
 // groupAt returns the name of a group that a node coordinates.
 func (c *cluster) groupAt(ctx context.Context, node int, prefix string) (name string, err error) {
 	tries := 0
-	err = retry(ctx, func() error {
+	err = poller.Retry(ctx, func() error {
 		tries++
 		name = fmt.Sprint(prefix, "-", tries)
 		found := c.admin.FindGroupCoordinators(ctx, name)[name]

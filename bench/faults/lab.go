@@ -11,6 +11,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // The systems that can be measured.
@@ -86,15 +88,5 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// retry calls try until it succeeds or the trial ends.
-func retry(ctx context.Context, try func() error) error {
-	for {
-		err := try()
-		if err == nil {
-			return nil
-		}
-		if ended := sleep(ctx, 100*time.Millisecond); ended != nil {
-			return fmt.Errorf("%w: %w", err, ended)
-		}
-	}
-}
+// poller has no timeout, because the context of the trial has one.
+var poller = poll.Every(100 * time.Millisecond)

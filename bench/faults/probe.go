@@ -66,7 +66,7 @@ func (l *lab) startProbe(ctx context.Context, start client, cfg clientConfig) (*
 			return nil, err
 		}
 	}
-	if err := retry(ctx, p.complete); err != nil {
+	if err := poller.Retry(ctx, p.complete); err != nil {
 		return nil, err
 	}
 	sending, cancel := context.WithCancel(ctx)
@@ -123,7 +123,7 @@ func (l *lab) finish(ctx context.Context, began time.Time, probes ...*probe) err
 	waiting, cancel := context.WithTimeout(ctx, grace)
 	defer cancel()
 	for _, p := range probes {
-		_ = retry(waiting, p.complete) // missing records are a result
+		_ = poller.Retry(waiting, p.complete) // missing records are a result
 		text := fmt.Appendf(nil, "second 0 is %s\n", began.Format(time.RFC3339Nano))
 		for at := began.Add(-warmUp); at.Before(ended); at = at.Add(time.Second) {
 			acks := p.delays(acknowledged, at, at.Add(time.Second))

@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 	uiclient "github.com/chronik-go/chronik/internal/ui/client"
 )
 
@@ -17,7 +18,7 @@ import (
 func awaitFault(t *testing.T, nodes []*testNode, text string) {
 	t.Helper()
 	c := client(t, nodes)
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		o, err := (&uiclient.Cluster{Client: c, Admin: kadm.NewClient(c)}).Overview(testContext(t))
 		if err != nil {
 			return err

@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/certs/certstest"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // Each change of permissions, quotas, configs and nodes has a line with its author, the client's
@@ -99,7 +100,7 @@ func TestCertificatesEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.ReloadCertificates()
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if c.Ping(testContext(t)) == nil {
 			return fmt.Errorf("a client with a revoked certificate is served")
 		}
@@ -108,7 +109,7 @@ func TestCertificatesEnd(t *testing.T) {
 	if err := client(t, []*testNode{n}, kgo.DialTLSConfig(ca.ClientConfig("alice", time.Hour))).Ping(testContext(t)); err != nil {
 		t.Errorf("with a certificate that was issued later: %v", err)
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if time.Until(n.certs.stores[dir].Current().Expires) > time.Minute { // also again, if the certificate ended before the node had read it
 			ca.Renew(dir, 1, 2*time.Second, ca)
 			n.ReloadCertificates()

@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // One of three nodes is lost, and another one restarts at a new address. The cluster can register
@@ -46,8 +47,8 @@ func TestAReturningNodeFindsAMajorityThatItDoesNotKnow(t *testing.T) {
 		n.start()
 		up = append(up, n)
 	}
-	eventually(t, func() error { return votersOfMetadata(t, up, 1, 2, 3, 4, 5) })
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error { return votersOfMetadata(t, up, 1, 2, 3, 4, 5) })
+	poll.NoError(t, bound, func() error {
 		leader := leaderOf(t, up, metadata.MetadataTopic, 0)
 		r, _ := leader.core.Load().raft.Group(metadata.MetadataGroup)
 		joint := make(chan error, 1)
@@ -60,7 +61,7 @@ func TestAReturningNodeFindsAMajorityThatItDoesNotKnow(t *testing.T) {
 		return <-joint
 	})
 	createTopics(t, client(t, up), 1, 1, "later")
-	eventually(t, func() error { return allLed(up, "later") }) // all have the new configuration
+	poll.NoError(t, bound, func() error { return allLed(up, "later") }) // all have the new configuration
 	stopAll(nodes)
 	away.start()
 }
@@ -88,7 +89,7 @@ func TestAnotherDirectoryDoesNotCutANodeOff(t *testing.T) {
 			if kind == "removed" {
 				other.start()
 				other.stop()
-				eventually(t, func() error {
+				poll.NoError(t, bound, func() error {
 					err := founder.core.Load().controller.RemoveNode(testContext(t), 2)
 					if founder.image().Nodes[2] == nil {
 						return nil
@@ -100,14 +101,14 @@ func TestAnotherDirectoryDoesNotCutANodeOff(t *testing.T) {
 			sound.start()
 			third.start()
 			nodes := []*testNode{founder, sound, third}
-			eventually(t, func() error { return votersOfMetadata(t, nodes, 1, 2, 3) })
+			poll.NoError(t, bound, func() error { return votersOfMetadata(t, nodes, 1, 2, 3) })
 			stopAll(nodes[1:])
 			founder.stop()
 
 			if err := errors.Join(founder.open(), other.open()); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, func() error {
+			poll.NoError(t, bound, func() error {
 				if !other.client.Connected(1) {
 					return errors.New("the other process does not reach node 1")
 				}
@@ -132,7 +133,7 @@ func TestARunningNodeStopsOnceItIsRemoved(t *testing.T) {
 	if err := gone.server.Close(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		err := founder.core.Load().controller.RemoveNode(testContext(t), 2)
 		if founder.image().Nodes[2] == nil {
 			return nil

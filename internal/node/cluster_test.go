@@ -26,6 +26,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // The nodes of --peers form one cluster, in whichever order and however late they start.
@@ -73,7 +74,7 @@ func TestBootstrapFormsOneCluster(t *testing.T) {
 // them with the same leader.
 func oneCluster(t *testing.T, nodes []*testNode) {
 	t.Helper()
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		leaders := map[int32]bool{}
 		for _, n := range nodes {
 			img := n.image()
@@ -134,7 +135,7 @@ func TestMultiPartitionInit(t *testing.T) {
 	for way, create := range ways {
 		names := create()
 		all = append(all, names...)
-		eventually(t, func() error {
+		poll.NoError(t, bound, func() error {
 			if err := allLed(nodes, names...); err != nil {
 				return fmt.Errorf("created %s: %w", way, err)
 			}
@@ -251,7 +252,7 @@ func TestFollowerProxiesProduce(t *testing.T) {
 		topic := fmt.Sprintf("orders%d", i)
 		createTopics(t, client(t, nodes), 1, 3, topic)
 		leader := leaderOf(t, nodes, topic, 0)
-		eventually(t, func() error { return allLed(nodes, topic) })
+		poll.NoError(t, bound, func() error { return allLed(nodes, topic) })
 		replica, _ := leader.core.Load().raft.Lookup(topic, 0)
 		term := replica.Status().Term
 		want, err := produceThroughFollowers(t, nodes, leader, topic)
@@ -345,16 +346,16 @@ func TestNewNodeJoins(t *testing.T) {
 		}
 		return nil
 	}
-	eventually(t, joined)
+	poll.NoError(t, bound, joined)
 	createTopics(t, c, 12, 3, "after")
-	eventually(t, func() error { return allLed(all, "before", "after") })
+	poll.NoError(t, bound, func() error { return allLed(all, "before", "after") })
 	if got := len(n.core.Load().partitions.Partitions()); got != 9 {
 		t.Errorf("node 4 has %d of 36 replicas, want 9", got)
 	}
 	if !slices.ContainsFunc(n.image().Topics.At("after").Partitions, func(p *metadata.Partition) bool { return p.Replicas[0].Node == 4 }) {
 		t.Error("node 4 is to lead nothing")
 	}
-	eventually(t, func() error { // on a busy machine it may lead nothing, and is given a leadership then
+	poll.NoError(t, bound, func() error { // on a busy machine it may lead nothing, and is given a leadership then
 		for _, p := range n.image().Topics.At("after").Partitions {
 			l := leaderOf(t, all, "after", p.Index)
 			if l == n {
@@ -380,8 +381,8 @@ func TestNewNodeJoins(t *testing.T) {
 	// wrong.
 	n.cfg.Peers = config.Peers{{ID: 1, Addr: freePeers(t, 1)[0].Addr}}
 	n.start()
-	eventually(t, joined)
-	eventually(t, func() error { return allLed(all, "before", "after") })
+	poll.NoError(t, bound, joined)
+	poll.NoError(t, bound, func() error { return allLed(all, "before", "after") })
 	for i := range int32(12) {
 		if got := consume(t, []*testNode{n}, "after", i, 1); got[0] != fmt.Sprint("to ", i) {
 			t.Errorf("after-%d: %q", i, got)
@@ -392,7 +393,7 @@ func TestNewNodeJoins(t *testing.T) {
 	n.cfg.Peers = slices.Clone(nodes[0].cfg.Peers)
 	n.fs = vfs.NewMem(99) // the disk is lost
 	n.start()
-	eventually(t, joined)
+	poll.NoError(t, bound, joined)
 }
 
 // The --peers of a new node name one node of the cluster rightly, which does not lead the metadata.
@@ -426,14 +427,14 @@ func TestClusterGrownFromOneNodeSurvivesIt(t *testing.T) {
 		return kadm.NewClient(client(t, nodes)).CommitAllOffsets(testContext(t), "g", offsets)
 	}
 	createTopics(t, client(t, nodes), 1, 1, "t")
-	eventually(t, commit)
+	poll.NoError(t, bound, commit)
 	for id := int32(2); id <= 3; id++ {
 		addr := freePeers(t, 1)[0].Addr
 		n := newTestNode(t, id, func(cfg *config.Node) { cfg.Peers, cfg.RaftAddr = slices.Clone(nodes[0].cfg.Peers), addr })
 		n.start()
 		nodes = append(nodes, n)
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		for _, p := range nodes[2].image().Topics.At(group.Topic).Partitions {
 			if p.Change != nil || len(p.Replicas) != 3 {
 				return fmt.Errorf("partition %d of %s: %+v", p.Index, group.Topic, p)
@@ -448,7 +449,7 @@ func TestClusterGrownFromOneNodeSurvivesIt(t *testing.T) {
 	nodes[0].stop()
 	nodes = nodes[1:]
 	createTopics(t, client(t, nodes), 3, 2, "after")
-	eventually(t, commit)
+	poll.NoError(t, bound, commit)
 }
 
 // A founder whose disk was emptied gets its replicas and its vote back. Its old disk is refused.
@@ -465,8 +466,8 @@ func TestAnEmptiedDiskIsFilledAgain(t *testing.T) {
 	old := nodes[1].fs
 	nodes[1].fs = vfs.NewMem(99)
 	nodes[1].start()
-	eventually(t, func() error { return votersOfMetadata(t, nodes, 1, 2, 3) })
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error { return votersOfMetadata(t, nodes, 1, 2, 3) })
+	poll.NoError(t, bound, func() error {
 		for _, p := range nodes[1].image().Topics.At("orders").Partitions {
 			if p.Change != nil {
 				return fmt.Errorf("orders-%d is being filled", p.Index)
@@ -479,7 +480,7 @@ func TestAnEmptiedDiskIsFilledAgain(t *testing.T) {
 	nodes[1].refusedFor(controller.ErrNodeIdentity, old)
 	nodes[1].fs = filled
 	nodes[1].start()
-	eventually(t, func() error { return allLed(nodes, "orders") })
+	poll.NoError(t, bound, func() error { return allLed(nodes, "orders") })
 	nodes[0].stop()
 	live := nodes[1:]
 	for i := range int32(6) {
@@ -496,7 +497,7 @@ func TestCloseUnderLoadLosesNothing(t *testing.T) {
 	startAll(nodes)
 	c := client(t, nodes)
 	createTopics(t, c, 3, 3, "orders")
-	eventually(t, func() error { return allLed(nodes, "orders") })
+	poll.NoError(t, bound, func() error { return allLed(nodes, "orders") })
 
 	ctx, cancel := context.WithCancel(t.Context()) // without a timeout: each record and each wait has its own
 	defer cancel()
@@ -524,7 +525,7 @@ func TestCloseUnderLoadLosesNothing(t *testing.T) {
 		mu.Lock()
 		from := [3]int{len(acked[0]), len(acked[1]), len(acked[2])}
 		mu.Unlock()
-		eventually(t, func() error {
+		poll.NoError(t, bound, func() error {
 			mu.Lock()
 			defer mu.Unlock()
 			for p := range int32(3) {
@@ -567,7 +568,7 @@ func TestStoppingOneAfterTheOtherIsQuick(t *testing.T) {
 	startAll(nodes)
 	createTopics(t, client(t, nodes), 30, 3, "orders")
 	for range 6 {
-		eventually(t, func() error { return allLed(nodes, "orders") })
+		poll.NoError(t, bound, func() error { return allLed(nodes, "orders") })
 		quick := true
 		for _, n := range nodes {
 			const late = "not all leadership transfers completed"
@@ -603,7 +604,7 @@ func TestManyTopicsInOneRequest(t *testing.T) {
 	before := measure()
 	began := time.Now()
 	createTopics(t, c, 1, 1, names...)
-	eventually(t, func() error { return allLed(nodes, names...) })
+	poll.NoError(t, bound, func() error { return allLed(nodes, names...) })
 	took, after := time.Since(began), measure()
 	t.Logf("%d topics in %v: %d -> %d goroutines, %d -> %d MiB of heap", count, took, before.goroutines, after.goroutines, before.heap>>20, after.heap>>20)
 	if more := after.goroutines - before.goroutines; more > 50 {
@@ -629,5 +630,5 @@ func TestManyTopicsInOneRequest(t *testing.T) {
 	began = time.Now()
 	n.start()
 	t.Logf("with %d topics: closed in %v, ready again in %v", count, closed, time.Since(began))
-	eventually(t, func() error { return allLed(nodes, names...) })
+	poll.NoError(t, bound, func() error { return allLed(nodes, names...) })
 }

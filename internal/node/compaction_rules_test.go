@@ -20,6 +20,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // movedClock is the system's clock, advanced by some time.
@@ -91,7 +92,7 @@ func (r *ruled) partition(topic string) *partition.Partition {
 // enough.
 func (r *ruled) compactable(topic string) {
 	r.t.Helper()
-	until(r.t, topic+" is flushed", func() bool {
+	poll.Until(r.t, bound, topic+" is flushed", func() bool {
 		st, ok := r.partition(topic).CleanState(r.clk.Now().Add(10000 * time.Hour))
 		return ok && st.Dirty > 0
 	})
@@ -104,7 +105,7 @@ func (r *ruled) round() {
 	for range 2 { // the first compaction may have begun before the call
 		before := r.core.Load().cleaner.Stats().Passes
 		r.put(controlTopic, 80, "k")
-		until(r.t, "another log is compacted", func() bool { return r.core.Load().cleaner.Stats().Passes > before })
+		poll.Until(r.t, bound, "another log is compacted", func() bool { return r.core.Load().cleaner.Stats().Passes > before })
 	}
 }
 
@@ -118,7 +119,7 @@ func (r *ruled) wantAll(topic string, n int) {
 // wantLatest waits until at most most records are left, including the latest one of each key.
 func (r *ruled) wantLatest(topic string, most int, latest map[string]int64) {
 	r.t.Helper()
-	until(r.t, topic+" is compacted", func() bool { return len(held(r.t, r.testNode, topic)) <= most })
+	poll.Until(r.t, bound, topic+" is compacted", func() bool { return len(held(r.t, r.testNode, topic)) <= most })
 	all := held(r.t, r.testNode, topic)
 	for key, off := range latest {
 		if got, ok := all[off]; !ok || string(got.Key) != key {
@@ -165,14 +166,14 @@ func TestMinCleanableDirtyRatioIsWaitedFor(t *testing.T) {
 		keys = append(keys, fmt.Sprintf("key-%d", i))
 	}
 	latest := r.put("t", 100, keys...)
-	until(t, "all but the active segment is clean", func() bool {
+	poll.Until(t, bound, "all but the active segment is clean", func() bool {
 		st, ok := r.partition("t").CleanState(r.clk.Now())
 		return ok && st.To > 75 && st.Dirty == 0
 	})
 	if _, err := kadm.NewClient(r.cl).AlterTopicConfigs(r.ctx, []kadm.AlterConfig{{Name: "min.cleanable.dirty.ratio", Value: str("0.5")}}, "t"); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the new configuration is known", func() bool { return r.core.Load().configs.topic("t").Compaction.MinDirtyRatio == 0.5 })
+	poll.Until(t, bound, "the new configuration is known", func() bool { return r.core.Load().configs.topic("t").Compaction.MinDirtyRatio == 0.5 })
 	maps.Copy(latest, r.put("t", 50, keys[0]))
 	r.compactable("t")
 	r.round()
@@ -192,13 +193,13 @@ func TestDeleteRetentionKeepsTombstones(t *testing.T) {
 	}
 	r.put("t", 100, "other")
 	has := func(off int64) bool { _, ok := held(t, r.testNode, "t")[off]; return ok }
-	until(t, "the deleted record is gone", func() bool { return !has(0) })
+	poll.Until(t, bound, "the deleted record is gone", func() bool { return !has(0) })
 	r.round()
 	if !has(1) {
 		t.Fatal("the tombstone went with what it deletes")
 	}
 	r.clk.move(time.Hour + time.Minute)
-	until(t, "the tombstone is gone", func() bool { return !has(1) })
+	poll.Until(t, bound, "the tombstone is gone", func() bool { return !has(1) })
 }
 
 // With compact,delete a log is compacted, and records older than retention.ms are deleted, even if
@@ -212,7 +213,7 @@ func TestCompactAndDelete(t *testing.T) {
 		t.Fatalf("the log starts at %d", start)
 	}
 	r.clk.move(2 * time.Hour)
-	until(t, "all of it is old and gone", func() bool { return r.partition("t").LogStart() == 120 })
+	poll.Until(t, bound, "all of it is old and gone", func() bool { return r.partition("t").LogStart() == 120 })
 	res, err := r.cl.ProduceSync(r.ctx, &kgo.Record{Topic: "t", Key: []byte("a"), Value: []byte("new"), Timestamp: r.clk.Now()}).First()
 	if err != nil || res.Offset != 120 {
 		t.Fatalf("the next record: %+v %v", res, err)
@@ -247,7 +248,7 @@ func (p *rawProducer) send(topic, key string, seq int32) (offset int64, err erro
 	topics := kmsg.NewProduceRequestTopic()
 	topics.Topic, topics.Partitions = topic, append(topics.Partitions, part)
 	req.Topics = append(req.Topics, topics)
-	eventually(p.r.t, func() error { // after a restart a leader may have to be elected first
+	poll.NoError(p.r.t, bound, func() error { // after a restart a leader may have to be elected first
 		res, asked := req.RequestWith(p.r.ctx, p.cl)
 		if asked != nil {
 			p.r.t.Fatal(asked)
@@ -293,7 +294,7 @@ func TestIdempotentProducerOutlivesItsCompactedRecords(t *testing.T) {
 		want("first", fmt.Sprint("k", seq%3), seq, int64(seq), nil)
 	}
 	r.put("t", 120, "k0", "k1", "k2")
-	until(t, "the producer's records are gone", func() bool {
+	poll.Until(t, bound, "the producer's records are gone", func() bool {
 		for off := range held(t, r.testNode, "t") {
 			if off < 30 {
 				return false
@@ -357,10 +358,10 @@ func TestReplicaAwayDuringCompactionCatchesUpByDelta(t *testing.T) {
 		}
 		return p.HighWatermark()
 	}
-	until(t, "all replicas have the first records", func() bool { return high(away) == 10 })
+	poll.Until(t, bound, "all replicas have the first records", func() bool { return high(away) == 10 })
 	away.stop()
 	write(300)
-	until(t, "the others are compacted", func() bool {
+	poll.Until(t, bound, "the others are compacted", func() bool {
 		for _, n := range rest {
 			if high(n) != 310 || len(held(t, n, "c")) > 60 {
 				return false
@@ -369,13 +370,13 @@ func TestReplicaAwayDuringCompactionCatchesUpByDelta(t *testing.T) {
 		return true
 	})
 	away.start()
-	until(t, "the replica has caught up", func() bool { return high(away) == 310 })
-	until(t, "the log says how it has caught up", func() bool { return strings.Contains(away.log.String(), "catching up ") })
+	poll.Until(t, bound, "the replica has caught up", func() bool { return high(away) == 310 })
+	poll.Until(t, bound, "the log says how it has caught up", func() bool { return strings.Contains(away.log.String(), "catching up ") })
 	if strings.Contains(away.log.String(), "catching up by full copy") {
 		t.Fatal("a copy of all brought it up to date: nothing is tested")
 	}
 	write(20)
-	until(t, "all replicas have the last records", func() bool {
+	poll.Until(t, bound, "all replicas have the last records", func() bool {
 		for _, n := range nodes {
 			if high(n) != 330 {
 				return false

@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func str(s string) *string { return &s }
@@ -38,16 +39,6 @@ func smallSegments(policy string) map[string]*string {
 var atOnce = &Tuning{Partitions: func(c *partition.ManagerConfig) {
 	c.Limits.FlushInterval, c.Limits.MaintenanceInterval = 50*time.Millisecond, 50*time.Millisecond
 }}
-
-func until(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	eventually(t, func() error {
-		if cond() {
-			return nil
-		}
-		return errors.New("not yet: " + what)
-	})
-}
 
 // held reads a node's replica from every offset, and checks that the results agree. It returns the
 // records by offset.
@@ -130,7 +121,7 @@ func TestCompactedTopicKeepsTheLatestOfEachKey(t *testing.T) {
 		}
 		return true
 	}
-	until(t, "all replicas are compacted", compacted)
+	poll.Until(t, bound, "all replicas are compacted", compacted)
 	check := func(what string) {
 		t.Helper()
 		for _, n := range nodes {
@@ -167,7 +158,7 @@ func TestCompactedTopicKeepsTheLatestOfEachKey(t *testing.T) {
 		n.stop()
 		n.start()
 	}
-	until(t, "a leader that all know", func() bool { return allLed(nodes, "c") == nil })
+	poll.Until(t, bound, "a leader that all know", func() bool { return allLed(nodes, "c") == nil })
 	check("after a restart of each node")
 	again := client(t, nodes) // the nodes have other ports now
 	if res, err := again.ProduceSync(ctx, &kgo.Record{Topic: "c", Key: []byte("k1"), Value: []byte("end")}).First(); err != nil || res.Offset != 600 {
@@ -200,18 +191,18 @@ func TestOffsetsAreLoadedFromACompactedLog(t *testing.T) {
 			offs.Add(kadm.Offset{Topic: "t", Partition: p, At: want[p], LeaderEpoch: -1, Metadata: long})
 		}
 		// With a slow disk the coordinator may return an error that asks the client to try again.
-		eventually(t, func() error { return adm.CommitAllOffsets(ctx, group, offs) })
+		poll.NoError(t, bound, func() error { return adm.CommitAllOffsets(ctx, group, offs) })
 	}
 	for i := 0; i < 100; i++ {
 		commit("g", i)
 	}
-	until(t, "the offsets' log is compacted", func() bool {
+	poll.Until(t, bound, "the offsets' log is compacted", func() bool {
 		return n.core.Load().cleaner.Stats().Passes > 0 && len(held(t, n, group.Topic)) < 700
 	})
 	n.stop()
 	n.start()
 	adm = kadm.NewClient(client(t, nodes)) // the node has another port now
-	until(t, "the offsets are loaded", func() bool {
+	poll.Until(t, bound, "the offsets are loaded", func() bool {
 		got, err := adm.FetchOffsets(ctx, "g")
 		if err != nil {
 			return false

@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // quickConsumers is quickGroups with short intervals for the consumer protocol, too.
@@ -33,7 +34,7 @@ func consumers(opts ...kgo.Opt) []kgo.Opt {
 // and number of members.
 func typed(t *testing.T, nodes []*testNode, id, kind string, members int) {
 	t.Helper()
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		var up []*testNode
 		for _, n := range nodes {
 			if n.Node != nil {
@@ -113,7 +114,7 @@ func TestConsumersSubscribeByRegularExpressionOnTheServer(t *testing.T) {
 	for _, topic := range []string{"in-a", "in-c", "out-b"} {
 		produce(t, c, topic, 0, "of "+topic)
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		if m.seen["of in-a"] == 0 || m.seen["of in-c"] == 0 {
@@ -128,7 +129,7 @@ func TestConsumersSubscribeByRegularExpressionOnTheServer(t *testing.T) {
 	m.mu.Unlock()
 	req := kmsg.NewPtrConsumerGroupDescribeRequest()
 	req.Groups = []string{"app"}
-	eventually(t, func() error { // on a busy machine a member may miss its heartbeats, and join again
+	poll.NoError(t, bound, func() error { // on a busy machine a member may miss its heartbeats, and join again
 		resp, err := req.RequestWith(testContext(t), c)
 		if err != nil || len(resp.Groups[0].Members) != 1 {
 			return fmt.Errorf("%+v, %w", resp, err)

@@ -18,6 +18,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // scrubOften makes each node scrub its disk without a pause between two passes.
@@ -47,7 +48,7 @@ func (n *testNode) segmentOf(t *testing.T, topic string) string {
 	replica, _ := part.Replica(p.ReplicaID())
 	dir := filepath.Join(n.cfg.DataDir, topicsName, topic, fmt.Sprintf("0.%d", part.LogOf(replica)))
 	var file string
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		gens, err := n.fs.List(dir)
 		if err != nil || len(gens) == 0 {
 			return fmt.Errorf("no generation in %s: %v", dir, err)
@@ -109,7 +110,7 @@ func TestDamagedSegmentIsFoundAndMendedWhileTheClusterRuns(t *testing.T) {
 		t.Fatal("the file has not changed")
 	}
 	scrubOften(t, c)
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		h := bad.core.Load().partitions.Health()
 		got, _ := vfs.ReadFile(bad.fs, bad.segmentOf(t, "orders"), 64<<20) // the old file may just have been deleted
 		if same := strings.HasPrefix(string(got), sound); h.Found == 0 || h.Repaired == 0 || h.Damaged > 0 || !same {
@@ -121,7 +122,7 @@ func TestDamagedSegmentIsFoundAndMendedWhileTheClusterRuns(t *testing.T) {
 		t.Errorf("%d records", len(got))
 	}
 	for _, line := range []string{"records are corrupt on this node", "a corrupt segment was rebuilt", "all records of this replica are intact again"} {
-		until(t, "the log says "+line, func() bool { return strings.Contains(bad.log.String(), line) })
+		poll.Until(t, bound, "the log says "+line, func() bool { return strings.Contains(bad.log.String(), line) })
 	}
 	_, text := get(t, "http://"+bad.AdminAddr()+"/metrics")
 	repaired := bad.core.Load().partitions.Health().Repaired
@@ -146,7 +147,7 @@ func TestAChangedBatchWithARightCRCIsRepaired(t *testing.T) {
 		}
 	}
 	file := bad.segmentOf(t, "orders")
-	eventually(t, func() error { // a follower may apply records after their acknowledgement
+	poll.NoError(t, bound, func() error { // a follower may apply records after their acknowledgement
 		if !strings.Contains(bad.read(t, file), "value 19") {
 			return fmt.Errorf("node %d has not applied everything", bad.cfg.ID())
 		}
@@ -174,7 +175,7 @@ func TestAChangedBatchWithARightCRCIsRepaired(t *testing.T) {
 		t.Fatal(err)
 	}
 	scrubOften(t, c)
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		got, _ := vfs.ReadFile(bad.fs, bad.segmentOf(t, "orders"), 64<<20) // the old file may just have been deleted
 		if h := bad.core.Load().partitions.Health(); h.Repaired == 0 || h.Damaged > 0 || string(got) != sound {
 			return fmt.Errorf("node %d: %+v", bad.cfg.ID(), h)
@@ -214,20 +215,20 @@ func TestDamagedLogIsFoundWhileTheClusterRuns(t *testing.T) {
 	p, _ := bad.core.Load().partitions.Lookup("orders", 0)
 	bad.spoilLog(t, p.Group(), wal.KindCreate, wal.KindCheckpoint)
 	scrubOften(t, c)
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if now, ok := bad.core.Load().partitions.Lookup("orders", 0); ok && now.ReplicaID() == p.ReplicaID() {
 			return fmt.Errorf("the replica stays with a damaged log")
 		}
 		return nil
 	})
 	produce(t, c, "orders", 0, "the others go on")
-	eventually(t, func() error { return onNodes(nodes, "orders", 0, partitionOf(nodes[0], "orders", 0).Nodes()...) })
+	poll.NoError(t, bound, func() error { return onNodes(nodes, "orders", 0, partitionOf(nodes[0], "orders", 0).Nodes()...) })
 	if !strings.Contains(bad.log.String(), "replica fenced") {
 		t.Error("the node does not say that it gave a replica up")
 	}
 
 	bad.spoilLog(t, metadata.MetadataGroup, wal.KindEntry, wal.KindCreate, wal.KindCheckpoint)
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if bad.Err() == nil {
 			return fmt.Errorf("the node runs on damaged metadata")
 		}
@@ -253,7 +254,7 @@ func TestTheScrubbersFirstPassReadsThePartitions(t *testing.T) {
 	}
 	startAll(nodes)
 	core := n.core.Load()
-	until(t, "a pass has ended", func() bool { return core.scrubber.Stats().Passes > 0 })
+	poll.Until(t, bound, "a pass has ended", func() bool { return core.scrubber.Stats().Passes > 0 })
 	if h := core.partitions.Health(); h.Found == 0 {
 		t.Errorf("the damage was not found: %+v", h)
 	}

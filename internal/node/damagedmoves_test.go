@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/service/reconcile"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // The only replicas of some partitions are damaged, so their new replicas never catch up. A healthy
@@ -32,7 +33,7 @@ func TestMovesOfDamagedPartitionsDoNotBlockOthers(t *testing.T) {
 		reassign(t, from, topic, 0, from.cfg.ID())
 	}
 	for _, topic := range topics {
-		eventually(t, func() error { return onNodes(nodes, topic, 0, from.cfg.ID()) })
+		poll.NoError(t, bound, func() error { return onNodes(nodes, topic, 0, from.cfg.ID()) })
 	}
 	for _, topic := range damaged {
 		file := from.segmentOf(t, topic)
@@ -41,12 +42,12 @@ func TestMovesOfDamagedPartitionsDoNotBlockOthers(t *testing.T) {
 		}
 	}
 	scrubOften(t, c)
-	until(t, "the damage is found", func() bool { return int(from.core.Load().partitions.Health().Damaged) >= len(damaged) })
+	poll.Until(t, bound, "the damage is found", func() bool { return int(from.core.Load().partitions.Health().Damaged) >= len(damaged) })
 	for _, topic := range damaged {
 		reassign(t, from, topic, 0, to.cfg.ID())
 	}
 	reassign(t, from, sound, 0, nodes[2].cfg.ID())
-	eventually(t, func() error { return onNodes(nodes, sound, 0, nodes[2].cfg.ID()) })
+	poll.NoError(t, bound, func() error { return onNodes(nodes, sound, 0, nodes[2].cfg.ID()) })
 }
 
 // configureBroker sets a config of a node, or of all nodes if name is empty.
@@ -56,7 +57,7 @@ func configureBroker(t *testing.T, n *testNode, name, key, value string) {
 		Resource: controller.Resource{Type: controller.ResourceBroker, Name: name},
 		Ops:      []config.Op{{Name: key, Value: &value}},
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		return n.core.Load().controller.AlterConfigs(testContext(t), []controller.ConfigChange{change}, false)[0].Err
 	})
 }
@@ -94,11 +95,11 @@ func TestDamagedPartitionsDoNotStopADrain(t *testing.T) {
 				}
 			}
 			scrubOften(t, c)
-			until(t, "the damage is found", func() bool {
+			poll.Until(t, bound, "the damage is found", func() bool {
 				return from.core.Load().partitions.Health().Damaged+strings.Count(from.log.String(), "replica fenced") >= len(damaged)
 			})
 			configureBroker(t, from, fmt.Sprint(from.cfg.ID()), config.Drain, "true")
-			until(t, "the sound partition has left", func() bool {
+			poll.Until(t, bound, "the sound partition has left", func() bool {
 				p := partitionOf(from, "sound", 0)
 				return p.Change == nil && p.Replicas[0].Node != from.cfg.ID()
 			})

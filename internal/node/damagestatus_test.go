@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 	uiclient "github.com/chronik-go/chronik/internal/ui/client"
 )
 
@@ -24,10 +25,10 @@ func TestTheStatusNamesDamagedRecords(t *testing.T) {
 	createTopics(t, c, 2, 1, "orders")
 	produce(t, c, "orders", 0, "first value")
 	file := n.segmentOf(t, "orders")
-	until(t, "the record is in its file", func() bool { return strings.Contains(n.read(t, file), "first value") })
+	poll.Until(t, bound, "the record is in its file", func() bool { return strings.Contains(n.read(t, file), "first value") })
 	status := func(healthy bool, want string) {
 		t.Helper()
-		eventually(t, func() error {
+		poll.NoError(t, bound, func() error {
 			o, err := (&uiclient.Cluster{Client: c, Admin: kadm.NewClient(c)}).Overview(testContext(t))
 			if err != nil {
 				return err

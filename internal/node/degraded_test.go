@@ -13,13 +13,14 @@ import (
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 	uiclient "github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // awaitLeaders waits until exactly these nodes lead partitions of a topic.
 func awaitLeaders(t *testing.T, nodes []*testNode, topic string, want ...int32) {
 	t.Helper()
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		var got []int32
 		for _, n := range nodes {
 			if n.Node == nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // Real nodes answer an administrator's requests about disks, quorum, producers and resources.
@@ -28,7 +29,7 @@ func TestDescriptionsOfARunningCluster(t *testing.T) {
 	adm := kadm.NewClient(c)
 
 	t.Run("log directories", func(t *testing.T) {
-		eventually(t, func() error { // followers apply records a little later
+		poll.NoError(t, bound, func() error { // followers apply records a little later
 			all, err := adm.DescribeAllLogDirs(ctx, nil)
 			if err != nil {
 				return err
@@ -55,7 +56,7 @@ func TestDescriptionsOfARunningCluster(t *testing.T) {
 
 	t.Run("quorum, asked of any node", func(t *testing.T) {
 		for _, n := range nodes {
-			eventually(t, func() error {
+			poll.NoError(t, bound, func() error {
 				p, err := quorum(ctx, c, n, 3)
 				if err != nil {
 					return err
@@ -80,7 +81,7 @@ func TestDescriptionsOfARunningCluster(t *testing.T) {
 	t.Run("producers", func(t *testing.T) {
 		var topics kadm.TopicsSet
 		topics.Add("described", 0, 1)
-		eventually(t, func() error {
+		poll.NoError(t, bound, func() error {
 			all, err := adm.DescribeProducers(ctx, topics)
 			if err != nil {
 				return err // the node does not know the leader yet

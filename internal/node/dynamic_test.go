@@ -18,6 +18,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // dynamicProbes has a new value for each broker config that can be changed at run time, and the
@@ -260,7 +261,7 @@ func TestDynamicConfigsAct(t *testing.T) {
 		t.Fatalf("%d bytes", size)
 	}
 	alter(t, nodes, "", set("log.retention.bytes", "1"))
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if start := p.LogStart(); start < p.HighWatermark()-2 {
 			return fmt.Errorf("the log starts at %d and ends at %d", start, p.HighWatermark())
 		}
@@ -275,7 +276,7 @@ func TestDynamicConfigsAct(t *testing.T) {
 	alter(t, nodes, "", set(config.ScrubRate, "1000000000"))
 	passes := func(more int64) {
 		t.Helper()
-		eventually(t, func() error {
+		poll.NoError(t, bound, func() error {
 			if s := n.core.Load().scrubber.Stats(); s.Passes < more || s.Bytes == 0 {
 				return fmt.Errorf("%d passes, %d bytes", s.Passes, s.Bytes)
 			}
@@ -294,7 +295,7 @@ func TestDynamicConfigsAct(t *testing.T) {
 		}
 	}
 	alter(t, nodes, "", set(config.CleanerBackoff, "1"))
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if s := n.core.Load().cleaner.Stats(); s.Records == 0 {
 			return fmt.Errorf("nothing was compacted in %d passes", s.Passes)
 		}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // A node binds its ports before it registers if the kernel chooses one of them. Its metadata may
@@ -20,7 +22,7 @@ func TestANodeAnswersNoClientBeforeItHasRegistered(t *testing.T) {
 	if err := n.open(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		conn, err := net.Dial("tcp", addr)
 		if err == nil {
 			conn.Close()

@@ -20,6 +20,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // crampedFS is a disk whose free space is set by the test.
@@ -50,7 +51,7 @@ func TestDiskNearlyFullRefusesWritesAndRecovers(t *testing.T) {
 		c.receive(1, resp)
 		return resp.Topics[0].Partitions[0]
 	}
-	eventually(t, func() error { // a leader may have to be elected first
+	poll.NoError(t, bound, func() error { // a leader may have to be elected first
 		if p := raw(); p.ErrorCode != 0 {
 			return fmt.Errorf("produce: error %d", p.ErrorCode)
 		}
@@ -64,7 +65,7 @@ func TestDiskNearlyFullRefusesWritesAndRecovers(t *testing.T) {
 		}
 		return nil
 	}
-	eventually(t, refused)
+	poll.NoError(t, bound, refused)
 	if _, text := get(t, "http://"+n.AdminAddr()+"/metrics"); !strings.Contains(text, "chronik_disk_writable 0") {
 		t.Error("metrics do not say that writes are refused")
 	}
@@ -74,13 +75,13 @@ func TestDiskNearlyFullRefusesWritesAndRecovers(t *testing.T) {
 	}
 	n.stop()
 	n.start()
-	eventually(t, refused) // a leader may have to be elected first
+	poll.NoError(t, bound, refused) // a leader may have to be elected first
 	if got := len(consumeAll(t, n, "orders")); got != stored {
 		t.Errorf("%d records became %d over a restart", stored, got)
 	}
 
 	disk.free.Store(1 << 30)
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if p := raw(); p.ErrorCode != 0 {
 			return fmt.Errorf("with free space again: error %d", p.ErrorCode)
 		}
@@ -101,7 +102,7 @@ func consumeAll(t *testing.T, n *testNode, topic string) []string {
 		t.Fatal("no partition here")
 	}
 	var end int64
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if !p.Status().Ready {
 			return errors.New("no leader")
 		}
@@ -192,7 +193,7 @@ func TestReadinessSaysWhatIsMissing(t *testing.T) {
 		t.Fatal(err)
 	}
 	url := "http://" + nodes[0].AdminAddr()
-	eventually(t, func() error { // the node opens the data directory first
+	poll.NoError(t, bound, func() error { // the node opens the data directory first
 		if code, text := get(t, url+"/readyz"); code != 503 || !strings.Contains(text, "waiting for peers") {
 			return fmt.Errorf("single node: readyz %d %q", code, text)
 		}

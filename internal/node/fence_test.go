@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/service/recovery"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func (n *testNode) scheduleRecovery(keep ...int32) {
@@ -27,7 +28,7 @@ func (n *testNode) scheduleRecovery(keep ...int32) {
 
 func (n *testNode) awaitLogLine(text string) {
 	n.t.Helper()
-	eventually(n.t, func() error {
+	poll.NoError(n.t, bound, func() error {
 		if !strings.Contains(n.log.String(), text) {
 			return fmt.Errorf("node %d has not logged %q", n.cfg.ID(), text)
 		}
@@ -38,7 +39,7 @@ func (n *testNode) awaitLogLine(text string) {
 // awaitFence waits until a running node is fenced, and closes it.
 func (n *testNode) awaitFence() {
 	n.t.Helper()
-	eventually(n.t, func() error {
+	poll.NoError(n.t, bound, func() error {
 		if !errors.Is(n.Err(), bootstrap.ErrFenced) {
 			return fmt.Errorf("node %d is not fenced, and its error is %v", n.cfg.ID(), n.Err())
 		}
@@ -181,7 +182,7 @@ func TestANodeThatIsStillConnectedToASurvivorIsFenced(t *testing.T) {
 	founder, excluded, kept := nodes[0], nodes[2], nodes[3]
 	startAll(nodes)
 	createTopics(t, client(t, nodes), 1, 4, "orders")
-	eventually(t, func() error { return allLed(nodes, "orders") })
+	poll.NoError(t, bound, func() error { return allLed(nodes, "orders") })
 	stopAll(nodes[:2])
 	founder.scheduleRecovery(kept.cfg.ID())
 	founder.start()

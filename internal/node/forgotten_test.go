@@ -14,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // deleted has weak references to the parts of a deleted replica.
@@ -53,7 +54,7 @@ func TestDeletedPartitionsLeaveMemory(t *testing.T) {
 	for round := range 3 {
 		topic := fmt.Sprintf("t%d", round)
 		createTopics(t, admin, 8, 3, topic)
-		eventually(t, func() error { return allLed(nodes, topic) })
+		poll.NoError(t, bound, func() error { return allLed(nodes, topic) })
 		c := client(t, nodes, kgo.DisableIdempotentWrite(), kgo.RecordRetries(0), kgo.ConsumeTopics(topic))
 		for i := range 64 {
 			c.Produce(testContext(t), &kgo.Record{Topic: topic, Partition: int32(i % 8), Value: make([]byte, 100_000)}, nil)
@@ -73,7 +74,7 @@ func TestDeletedPartitionsLeaveMemory(t *testing.T) {
 		}
 		c.Close()
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		runtime.GC()
 		for i := range gone {
 			if err := gone[i].kept(); err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // cramped starts three nodes whose free disk space is set by the test. At first there is enough.
@@ -43,7 +44,7 @@ func TestLeadershipLeavesAFullNode(t *testing.T) {
 	c := client(t, nodes)
 	const parts = 6
 	createTopics(t, c, parts, 3, "orders")
-	eventually(t, func() error { return allLed(nodes, "orders") })
+	poll.NoError(t, bound, func() error { return allLed(nodes, "orders") })
 	led := func(n *testNode) (count int) {
 		for _, r := range n.core.Load().raft.Replicas() {
 			if r.Status().IsLeader {
@@ -53,7 +54,7 @@ func TestLeadershipLeavesAFullNode(t *testing.T) {
 		return count
 	}
 	full := 0
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		for i, n := range nodes {
 			if led(n) > led(nodes[full]) {
 				full = i
@@ -81,7 +82,7 @@ func TestLeadershipLeavesAFullNode(t *testing.T) {
 		}
 		return allLed(nodes, "orders")
 	}
-	eventually(t, left)
+	poll.NoError(t, bound, left)
 	write("while one is full")
 	// It takes no leadership back, not even if it is asked to. On a busy machine it may be elected
 	// because it does not hear from the others. Then the test tries again.
@@ -103,20 +104,20 @@ func TestLeadershipLeavesAFullNode(t *testing.T) {
 			t.Errorf("asked to lead on a full disk, it leads %d groups, each time", n)
 			break
 		}
-		eventually(t, left)
+		poll.NoError(t, bound, left)
 	}
 	if log := nodes[full].log.String(); strings.Count(log, "refusing writes") != 1 {
 		t.Errorf("%d lines say that writes are refused, one should", strings.Count(log, "refusing writes"))
 	}
 
 	disks[full].free.Store(1 << 30)
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if nodes[full].core.Load().space.Writable() != nil {
 			return errors.New("it still takes no writes")
 		}
 		return nil
 	})
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		for i, n := range nodes {
 			if i == full {
 				continue
@@ -146,14 +147,14 @@ func TestAllNodesFullServeReads(t *testing.T) {
 		d.free.Store(100 << 20)
 	}
 	for _, n := range nodes {
-		eventually(t, func() error {
+		poll.NoError(t, bound, func() error {
 			if n.core.Load().space.Writable() == nil {
 				return errors.New("it has not noticed")
 			}
 			return nil
 		})
 	}
-	eventually(t, func() error { return allLed(nodes, "orders") })
+	poll.NoError(t, bound, func() error { return allLed(nodes, "orders") })
 	if got := consume(t, nodes, "orders", 0, 1); got[0] != "kept" {
 		t.Errorf("read %q", got)
 	}
@@ -199,7 +200,7 @@ func TestGroupsAndTransactionsGoOnWhileTheDisksAreFull(t *testing.T) {
 			d.free.Store(free)
 		}
 		for _, n := range nodes {
-			eventually(t, func() error {
+			poll.NoError(t, bound, func() error {
 				if refused(n) == nil {
 					return errors.New("it has not noticed")
 				}
@@ -223,7 +224,7 @@ func TestGroupsAndTransactionsGoOnWhileTheDisksAreFull(t *testing.T) {
 		}
 		return nil
 	}
-	eventually(t, committed)
+	poll.NoError(t, bound, committed)
 	m.stop()
 
 	fill(10<<20, func(n *testNode) error { return n.core.Load().space.Takes(true) })
@@ -249,7 +250,7 @@ func TestANodeStartsOnADiskWithoutAFreeByte(t *testing.T) {
 	disk := vfs.NewMem(9)
 	n, c := startWithOrders(t, disk, &Tuning{Reserve: 8 << 20, Ballast: 16 << 20})
 	produce(t, c, "orders", 0, "kept")
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if info, err := disk.Stat("/node-1/reserve"); err != nil || info.Allocated < 16<<20 {
 			return fmt.Errorf("the reserve takes %d bytes (%v)", info.Allocated, err)
 		}
@@ -317,5 +318,5 @@ func TestAFullDiskAtTopicsRefusesWrites(t *testing.T) {
 		t.Errorf("clients and the balancer see %d free bytes, %v", free, err)
 	}
 	disk.free.Store(1 << 30)
-	eventually(t, space.Writable)
+	poll.NoError(t, bound, space.Writable)
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // quickGroups shortens the first rebalance, and gives __consumer_offsets few partitions.
@@ -98,7 +99,7 @@ func (m *member) owned() []int32 {
 // least one.
 func shared(t *testing.T, n int, members ...*member) {
 	t.Helper()
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		count := map[int32]int{}
 		for _, m := range members {
 			owned := m.owned()
@@ -123,7 +124,7 @@ func shared(t *testing.T, n int, members ...*member) {
 
 func seenAll(t *testing.T, want int, members ...*member) {
 	t.Helper()
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		all := map[string]bool{}
 		for _, m := range members {
 			m.mu.Lock()
@@ -218,9 +219,9 @@ func TestConsumerGroupRebalancesAndSurvivesItsCoordinator(t *testing.T) {
 				}
 				return nil
 			}
-			eventually(t, lag)
+			poll.NoError(t, bound, lag)
 
-			s.withoutCoordinator(func() { eventually(t, lag) }, a, b)
+			s.withoutCoordinator(func() { poll.NoError(t, bound, lag) }, a, b)
 
 			// One member leaves, and the other takes over its partitions.
 			b.leave()
@@ -247,7 +248,7 @@ func TestStaticMemberComesBackToItsPartitions(t *testing.T) {
 	adm := kadm.NewClient(c)
 	stable := func() {
 		t.Helper()
-		eventually(t, func() error {
+		poll.NoError(t, bound, func() error {
 			d, err := adm.DescribeGroups(testContext(t), "app")
 			if err != nil {
 				return err
@@ -278,7 +279,7 @@ func TestOffsetsTopic(t *testing.T) {
 	adm := kadm.NewClient(c)
 	offsets := kadm.Offsets{}
 	offsets.AddOffset("t", 0, 7, -1)
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		r, err := adm.CommitOffsets(testContext(t), "admin", offsets)
 		if err != nil {
 			return err
@@ -286,7 +287,7 @@ func TestOffsetsTopic(t *testing.T) {
 		return r.Error()
 	})
 	for _, n := range nodes { // each of them must answer
-		until(t, "every node knows of the topic", func() bool { return n.image().Topics.At(group.Topic) != nil })
+		poll.Until(t, bound, "every node knows of the topic", func() bool { return n.image().Topics.At(group.Topic) != nil })
 	}
 	topic := nodes[0].image().Topics.At(group.Topic)
 	if topic == nil || !topic.Internal || len(topic.Partitions) != 50 || len(topic.Partitions[0].Replicas) != 3 ||
@@ -306,7 +307,7 @@ func TestOffsetsTopic(t *testing.T) {
 	if r, err := adm.DeleteTopics(testContext(t), "t"); err != nil || r["t"].Err != nil {
 		t.Fatalf("%+v, %v", r, err)
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		f, err := adm.FetchOffsets(testContext(t), "admin")
 		if err != nil || len(f) != 0 {
 			return fmt.Errorf("%+v, %v", f, err)
@@ -343,7 +344,7 @@ func TestGroupsBehindOneAddress(t *testing.T) {
 	ctx := longContext(t)
 	// On a busy machine the coordinator may move meanwhile, and a member may miss its heartbeats
 	// and join again.
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		list, err := adm.ListGroups(ctx)
 		if err != nil || len(list) != len(ids) {
 			return fmt.Errorf("%v, %w", list, err)
@@ -355,7 +356,7 @@ func TestGroupsBehindOneAddress(t *testing.T) {
 		}
 		return nil
 	})
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		for _, id := range ids {
 			f, err := adm.FetchOffsets(ctx, id)
 			if err != nil || len(f["t"]) != 4 {
@@ -367,7 +368,7 @@ func TestGroupsBehindOneAddress(t *testing.T) {
 	members[4].stop()
 	members[4].client.Close()
 	asked := false
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		r, err := adm.DeleteGroups(ctx, "e")
 		if err == nil {
 			err = r["e"].Err
@@ -380,7 +381,7 @@ func TestGroupsBehindOneAddress(t *testing.T) {
 	})
 	req := kmsg.NewPtrFindCoordinatorRequest()
 	req.CoordinatorKeys = ids
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		resp, err := req.RequestWith(ctx, c)
 		if err != nil {
 			return err
@@ -435,7 +436,7 @@ func TestGroupsStayWhereTheirClusterHasThem(t *testing.T) {
 			adm := kadm.NewClient(cl)
 			var offsets kadm.Offsets
 			offsets.Add(kadm.Offset{Topic: "t", At: 7, LeaderEpoch: -1})
-			eventually(t, func() error { return adm.CommitAllOffsets(testContext(t), id, offsets) })
+			poll.NoError(t, bound, func() error { return adm.CommitAllOffsets(testContext(t), id, offsets) })
 			for range 2 {
 				ends, err := adm.ListEndOffsets(testContext(t), group.Topic)
 				if err != nil {
@@ -445,7 +446,7 @@ func TestGroupsStayWhereTheirClusterHasThem(t *testing.T) {
 					t.Fatalf("the group is not in partition %d", c.want)
 				}
 				var got kadm.OffsetResponses
-				eventually(t, func() error { got, err = adm.FetchOffsets(testContext(t), id); return err })
+				poll.NoError(t, bound, func() error { got, err = adm.FetchOffsets(testContext(t), id); return err })
 				if o, ok := got.Lookup("t", 0); !ok || o.At != 7 {
 					t.Fatalf("fetched %+v", got)
 				}
@@ -495,7 +496,7 @@ func TestLargeGroupsForm(t *testing.T) {
 	n.stop()
 	n.start() // the coordinator loads the group again
 	cl = client(t, []*testNode{n})
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		d, err := kadm.NewClient(cl).DescribeGroups(testContext(t), "large")
 		if err == nil && len(d["large"].Members) != 1 {
 			err = fmt.Errorf("%+v", d["large"])

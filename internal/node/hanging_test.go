@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // A transaction is open. Its partition's leader does not end it as long as a coordinator knows it.
@@ -31,7 +32,7 @@ func TestATransactionEndsIfNoCoordinatorKnowsIt(t *testing.T) {
 	nodes[2].stop()
 	// end has the leader look at the transaction, and returns whether it has ended it.
 	end := func() (ended bool) {
-		eventually(t, func() error {
+		poll.NoError(t, bound, func() error {
 			for _, n := range nodes[:2] {
 				core := n.core.Load()
 				p, ok := core.partitions.Lookup("t", 0)
@@ -49,7 +50,7 @@ func TestATransactionEndsIfNoCoordinatorKnowsIt(t *testing.T) {
 	if end() {
 		t.Fatal("it was ended although its coordinator knows it")
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		return nodes[0].core.Load().controller.DeleteTopics(testContext(t), []controller.TopicKey{{Name: txn.Topic}})[0].Err
 	})
 	if !end() {
@@ -83,11 +84,11 @@ func TestTheNextTransactionDoesNotEndInPlaceOfAnOldOne(t *testing.T) {
 	p := begin()
 	old.Epoch = p.OpenTransactions()[0].Epoch // Clients before KIP-890 keep their epoch.
 	// No coordinator lists a transaction now, as between the two.
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		return core.controller.DeleteTopics(testContext(t), []controller.TopicKey{{Name: txn.Topic}})[0].Err
 	})
 	var ended bool
-	eventually(t, func() (err error) {
+	poll.NoError(t, bound, func() (err error) {
 		ended, err = core.broker.EndHanging(testContext(t), p.Group(), old)
 		return err
 	})

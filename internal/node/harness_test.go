@@ -29,6 +29,7 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/freeport"
 	"github.com/chronik-go/chronik/internal/testutil/leaktest"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func TestMain(m *testing.M) {
@@ -204,7 +205,7 @@ func startAll(nodes []*testNode) {
 	for _, n := range nodes {
 		n.t.Helper()
 		n.awaitReady()
-		eventually(n.t, func() error { return reach([]*testNode{n}, nodes...) })
+		poll.NoError(n.t, bound, func() error { return reach([]*testNode{n}, nodes...) })
 	}
 }
 
@@ -317,7 +318,7 @@ func createTopics(t *testing.T, c *kgo.Client, partitions int32, replication int
 	admin := kadm.NewClient(c)
 	admin.SetTimeoutMillis(int32(bound.Milliseconds()) / 3)
 	asked := false
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		res, err := admin.CreateTopics(testContext(t), partitions, replication, nil, topics...)
 		made := map[string]bool{}
 		defer func() {
@@ -336,22 +337,6 @@ func createTopics(t *testing.T, c *kgo.Client, partitions int32, replication int
 		asked = true
 		return err
 	})
-}
-
-// eventually waits until cond returns no error.
-func eventually(t *testing.T, cond func() error) {
-	t.Helper()
-	deadline := time.Now().Add(bound)
-	for {
-		err := cond()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
 }
 
 // image is the metadata as the node sees it.
@@ -405,7 +390,7 @@ func allLed(nodes []*testNode, topics ...string) error {
 func leaderOf(t *testing.T, nodes []*testNode, topic string, partition int32) *testNode {
 	t.Helper()
 	var leader *testNode
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		for _, n := range nodes {
 			if n.Node == nil {
 				continue

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // A client may name an internal topic before a coordinator needs it. With the defaults of other
@@ -37,7 +38,7 @@ func TestInternalTopicsThatClientsCreateAreCompacted(t *testing.T) {
 			n.start()
 			create(t, client(t, []*testNode{n}))
 			for _, name := range names {
-				until(t, name+" exists", func() bool { return n.image().Topics.At(name) != nil })
+				poll.Until(t, bound, name+" exists", func() bool { return n.image().Topics.At(name) != nil })
 				if topic := n.image().Topics.At(name); len(topic.Partitions) != 4 || topic.Configs["cleanup.policy"] != "compact" {
 					t.Errorf("%s has %d partitions and the configs %v", name, len(topic.Partitions), topic.Configs)
 				}

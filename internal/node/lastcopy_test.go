@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // A replica's write-ahead log is damaged, and its segment has the only healthy copy of a batch. It is
@@ -28,7 +29,7 @@ func TestAFencedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
 	var fenced *testNode
 	for _, n := range nodes {
 		files[n] = n.segmentOf(t, "orders")
-		until(t, "all records are applied", func() bool { return strings.Contains(n.read(t, files[n]), "value 19") })
+		poll.Until(t, bound, "all records are applied", func() bool { return strings.Contains(n.read(t, files[n]), "value 19") })
 		if n != leader {
 			fenced = n
 		}
@@ -49,15 +50,15 @@ func TestAFencedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
 		}
 	}
 	for _, n := range nodes {
-		until(t, "the damage is found", func() bool { return n == fenced || n.core.Load().partitions.Health().Damaged > 0 })
+		poll.Until(t, bound, "the damage is found", func() bool { return n == fenced || n.core.Load().partitions.Health().Damaged > 0 })
 	}
 	fenced.start()
 	replaced := func() bool { return strings.Contains(fenced.log.String(), "replacing a corrupt replica") }
-	until(t, "the node has an answer", func() bool {
+	poll.Until(t, bound, "the node has an answer", func() bool {
 		return replaced() || strings.Contains(fenced.log.String(), "leader has corrupt records")
 	})
 	if replaced() {
-		until(t, "the file is deleted", func() bool { _, err := vfs.ReadFile(fenced.fs, files[fenced], 1<<20); return err != nil })
+		poll.Until(t, bound, "the file is deleted", func() bool { _, err := vfs.ReadFile(fenced.fs, files[fenced], 1<<20); return err != nil })
 		t.Fatal("the only sound copy was deleted")
 	}
 	if !strings.Contains(fenced.read(t, files[fenced]), "value 7") {
@@ -67,7 +68,7 @@ func TestAFencedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
 	leader.stop() // the operator restores the file, as docs/damage.md says
 	flip(leader)
 	leader.start()
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if now, ok := fenced.core.Load().partitions.Lookup("orders", 0); !ok || now.ReplicaID() == p.ReplicaID() {
 			return fmt.Errorf("the replica is not replaced")
 		}
@@ -97,7 +98,7 @@ func shrinkToADamagedReplica(t *testing.T, newLeader bool) {
 	leader := leaderOf(t, nodes, "orders", 0)
 	bad := nodes[int(leader.cfg.ID())%len(nodes)]
 	file := bad.segmentOf(t, "orders")
-	until(t, "all records are applied", func() bool { return strings.Contains(bad.read(t, file), "value 19") })
+	poll.Until(t, bound, "all records are applied", func() bool { return strings.Contains(bad.read(t, file), "value 19") })
 	disk := bad.fs.(*vfs.Mem)
 	slow := disk.Inject(vfs.Fault{Ops: vfs.OpCreate, Match: path.Join(path.Dir(file), "0*.*.log"), Count: -1})
 	if err := disk.FlipBit(file, int64(strings.Index(bad.read(t, file), "value 7")), 4); err != nil {
@@ -105,7 +106,7 @@ func shrinkToADamagedReplica(t *testing.T, newLeader bool) {
 	}
 	scrubOften(t, c)
 	r, _ := leader.core.Load().RaftGroups().Group(partitionOf(leader, "orders", 0).Group)
-	until(t, "the leader knows of the damage", func() bool {
+	poll.Until(t, bound, "the leader knows of the damage", func() bool {
 		unfit := make(chan bool, 1)
 		r.Progress(func(_ uint64, all []multiraft.Progress, _ error) {
 			unfit <- slices.ContainsFunc(all, func(p multiraft.Progress) bool { return p.Ineligible })
@@ -114,7 +115,7 @@ func shrinkToADamagedReplica(t *testing.T, newLeader bool) {
 	})
 	reassign(t, leader, "orders", 0, bad.cfg.ID())
 	moved := func() error { return onNodes(nodes, "orders", 0, bad.cfg.ID()) }
-	until(t, "the change ends or waits", func() bool {
+	poll.Until(t, bound, "the change ends or waits", func() bool {
 		return moved() == nil || strings.Contains(leader.log.String(), "is repaired")
 	})
 	if moved() == nil {
@@ -123,7 +124,7 @@ func shrinkToADamagedReplica(t *testing.T, newLeader bool) {
 	if newLeader {
 		next := nodes[int(bad.cfg.ID())%len(nodes)]
 		ended := func() bool { return partitionOf(next, "orders", 0).Change == nil }
-		until(t, "the change ends or waits again", func() bool {
+		poll.Until(t, bound, "the change ends or waits again", func() bool {
 			r.TransferLeadership(next.cfg.ID())
 			return ended() || strings.Contains(next.log.String()+bad.log.String(), "is repaired")
 		})
@@ -132,7 +133,7 @@ func shrinkToADamagedReplica(t *testing.T, newLeader bool) {
 		}
 	}
 	slow.Remove()
-	eventually(t, moved)
+	poll.NoError(t, bound, moved)
 	if got := consume(t, nodes, "orders", 0, 20); len(got) != 20 {
 		t.Errorf("%d records", len(got))
 	}
@@ -153,7 +154,7 @@ func TestSoundReplicasStayForTwoDamagedOnesUnderANewLeader(t *testing.T) {
 	bad, next := rest[:2], rest[2]
 	for _, n := range bad {
 		file, disk := n.segmentOf(t, "orders"), n.fs.(*vfs.Mem)
-		until(t, "the record is applied", func() bool { return strings.Contains(n.read(t, file), "value") })
+		poll.Until(t, bound, "the record is applied", func() bool { return strings.Contains(n.read(t, file), "value") })
 		disk.Inject(vfs.Fault{Ops: vfs.OpCreate, Match: path.Join(path.Dir(file), "0*.*.log"), Count: -1})
 		if err := disk.FlipBit(file, int64(strings.Index(n.read(t, file), "value")), 4); err != nil {
 			t.Fatal(err)
@@ -161,7 +162,7 @@ func TestSoundReplicasStayForTwoDamagedOnesUnderANewLeader(t *testing.T) {
 	}
 	scrubOften(t, c)
 	r, _ := leader.core.Load().raft.Lookup("orders", 0)
-	until(t, "the leader knows of the damage", func() bool {
+	poll.Until(t, bound, "the leader knows of the damage", func() bool {
 		damaged := make(chan int, 1)
 		r.Progress(func(_ uint64, all []multiraft.Progress, _ error) {
 			damaged <- len(slices.DeleteFunc(all, func(p multiraft.Progress) bool { return !p.Damaged }))
@@ -170,9 +171,9 @@ func TestSoundReplicasStayForTwoDamagedOnesUnderANewLeader(t *testing.T) {
 	})
 	reassign(t, leader, "orders", 0, bad[0].cfg.ID(), bad[1].cfg.ID())
 	waits := func(n *testNode) bool { return strings.Contains(n.log.String(), "is repaired") }
-	until(t, "the change waits", func() bool { return waits(leader) })
+	poll.Until(t, bound, "the change waits", func() bool { return waits(leader) })
 	ended := func() bool { return partitionOf(next, "orders", 0).Change == nil }
-	until(t, "the change ends or waits again", func() bool {
+	poll.Until(t, bound, "the change ends or waits again", func() bool {
 		r.TransferLeadership(next.cfg.ID())
 		return ended() || slices.ContainsFunc(rest, waits)
 	})
@@ -193,13 +194,13 @@ func withKeptReplica(t *testing.T, moved bool) (nodes []*testNode, leader, sound
 	if moved {
 		for _, ids := range [][]int32{{leader.cfg.ID(), other.cfg.ID()}, {leader.cfg.ID(), other.cfg.ID(), sound.cfg.ID()}} {
 			reassign(t, leader, "orders", 0, ids...)
-			eventually(t, func() error { return onNodes(nodes, "orders", 0, ids...) })
+			poll.NoError(t, bound, func() error { return onNodes(nodes, "orders", 0, ids...) })
 		}
 	}
 	files := map[*testNode]string{}
 	for _, n := range nodes {
 		files[n] = n.segmentOf(t, "orders")
-		until(t, "all records are applied", func() bool { return strings.Contains(n.read(t, files[n]), "value 19") })
+		poll.Until(t, bound, "all records are applied", func() bool { return strings.Contains(n.read(t, files[n]), "value 19") })
 	}
 	flip = func(n *testNode) {
 		at := strings.Index(n.read(t, files[n]), "alue 7") - 1
@@ -214,13 +215,13 @@ func withKeptReplica(t *testing.T, moved bool) (nodes []*testNode, leader, sound
 		flip(n)
 	}
 	for _, n := range stay {
-		until(t, "the damage is found", func() bool { return n.core.Load().partitions.Health().Damaged > 0 })
+		poll.Until(t, bound, "the damage is found", func() bool { return n.core.Load().partitions.Health().Damaged > 0 })
 	}
 	reassign(t, leader, "orders", 0, leader.cfg.ID(), other.cfg.ID())
-	eventually(t, func() error { return onNodes(stay, "orders", 0, leader.cfg.ID(), other.cfg.ID()) })
+	poll.NoError(t, bound, func() error { return onNodes(stay, "orders", 0, leader.cfg.ID(), other.cfg.ID()) })
 	sound.start()
 	deleted = func() bool { _, err := vfs.ReadFile(sound.fs, files[sound], 1<<20); return err != nil }
-	until(t, "the node has an answer", func() bool {
+	poll.Until(t, bound, "the node has an answer", func() bool {
 		return deleted() || strings.Contains(sound.log.String(), "leader has corrupt records")
 	})
 	if deleted() {
@@ -237,7 +238,7 @@ func TestARemovedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
 	leader.stop()
 	flip(leader) // the operator restores the file
 	leader.start()
-	until(t, "the replica is deleted", deleted)
+	poll.Until(t, bound, "the replica is deleted", deleted)
 	if got := consume(t, nodes, "orders", 0, 20); len(got) != 20 {
 		t.Errorf("%d records", len(got))
 	}
@@ -249,7 +250,7 @@ func TestQuestionsAboutAKeptReplicaWriteNoEntries(t *testing.T) {
 	t.Parallel()
 	nodes, _, sound, _, _ := withKeptReplica(t, false)
 	question := binary.AppendUvarint(nil, partitionOf(sound, "orders", 0).Group)
-	eventually(t, func() error { // a new leader writes an entry
+	poll.NoError(t, bound, func() error { // a new leader writes an entry
 		leader := leaderOf(t, nodes, "orders", 0)
 		r, _ := leader.core.Load().raft.Lookup("orders", 0)
 		before := r.Status().Commit
@@ -273,7 +274,7 @@ func TestAKeptReplicaOutlivesTheRemovalOfItsNode(t *testing.T) {
 	t.Parallel()
 	_, leader, sound, _, deleted := withKeptReplica(t, false)
 	sound.stop()
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		err := leader.core.Load().controller.RemoveNode(testContext(t), sound.cfg.ID())
 		if errors.Is(err, controller.ErrUnknownNode) { // an earlier request was answered late
 			return nil
@@ -281,7 +282,7 @@ func TestAKeptReplicaOutlivesTheRemovalOfItsNode(t *testing.T) {
 		return err
 	})
 	if sound.open() == nil {
-		until(t, "the node is refused", func() bool { return sound.Err() != nil })
+		poll.Until(t, bound, "the node is refused", func() bool { return sound.Err() != nil })
 		sound.stop()
 	}
 	if deleted() {
@@ -315,7 +316,7 @@ func TestAKeptReplicaIsNotTakenForThatOfADeletedTopic(t *testing.T) {
 			for range 2 { // the first start would remove the log, the second the files
 				before := answers()
 				sound.start()
-				until(t, "the node has decided", func() bool { return answers() > before || len(sound.wal.Groups()) == 1 })
+				poll.Until(t, bound, "the node has decided", func() bool { return answers() > before || len(sound.wal.Groups()) == 1 })
 				sound.stop()
 			}
 			if deleted() {

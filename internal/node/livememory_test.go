@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // The limits in docs/limits.md for memory that stays in use.
@@ -50,7 +51,7 @@ func (p *promise) bytes() int64 {
 func (p *promise) keep(t *testing.T, after string) {
 	t.Helper()
 	most := int64(0)
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		runtime.GC() // a sync.Pool frees buffers that were not used between two collections
 		used, may := stacksAndHeap(), p.bytes()
 		if most = max(most, used); used > may {
@@ -87,7 +88,7 @@ func TestIdleNodesUseTheMemoryThatTheLimitsPromise(t *testing.T) {
 	defer stopAll(nodes)
 	admin := client(t, nodes)
 	createTopics(t, admin, int32(partitions), 2, "large")
-	eventually(t, func() error { return allLed(nodes, "large") })
+	poll.NoError(t, bound, func() error { return allLed(nodes, "large") })
 	p := &promise{nodes: nodes, before: stacksAndHeap()}
 
 	large := make([]byte, 900_000)
@@ -127,7 +128,7 @@ func TestIdleNodesUseTheMemoryThatTheLimitsPromise(t *testing.T) {
 		held := partitionOf(nodes[0], "large", int32(i)).Nodes()
 		reassign(t, nodes[0], "large", int32(i), held[0], 6-held[0]-held[1])
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		for i := range partitions {
 			if part := partitionOf(nodes[0], "large", int32(i)); part.Change != nil {
 				return fmt.Errorf("partition %d is still moving", i)
@@ -171,7 +172,7 @@ func commitFor(t *testing.T, c *kgo.Client, groups, partitions int) {
 		for i := range partitions {
 			offsets.Add(kadm.Offset{Topic: "large", Partition: int32(i), At: 1, LeaderEpoch: -1, Metadata: "from a test of memory"})
 		}
-		eventually(t, func() error {
+		poll.NoError(t, bound, func() error {
 			return kadm.NewClient(c).CommitAllOffsets(testContext(t), fmt.Sprintf("group-%d", g), offsets)
 		})
 	}
@@ -203,7 +204,7 @@ func compactKeys(t *testing.T, nodes []*testNode, admin *kgo.Client, n int) {
 	}
 	send(b)
 	send(record.NewBuilder().Add(1000, []byte("k"), nil)) // begins the next segment
-	until(t, "a pass over all keys", func() bool { return leader.core.Load().cleaner.Stats().Keys >= int64(n) })
+	poll.Until(t, bound, "a pass over all keys", func() bool { return leader.core.Load().cleaner.Stats().Keys >= int64(n) })
 }
 
 // batches returns a function that writes a batch to the first partition of a topic.

@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // refusedFor starts a node on a disk, and waits until the node has failed for a reason.
@@ -44,7 +45,7 @@ func TestAnOldCopyIsRefusedAfterAnEmptyDirectory(t *testing.T) {
 	})
 	n.start()
 	both := []*testNode{founder, n}
-	eventually(t, func() error { return reach(both, both...) })
+	poll.NoError(t, bound, func() error { return reach(both, both...) })
 	createTopics(t, client(t, both), 1, 2, "needs-both")
 	n.stop()
 	backup := n.fs.(*vfs.Mem).CrashCloneWith(vfs.LoseUnsynced())
@@ -54,7 +55,7 @@ func TestAnOldCopyIsRefusedAfterAnEmptyDirectory(t *testing.T) {
 	if err := n.open(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if why := n.Waiting(); !strings.Contains(why, "needs-both-0") {
 			return errors.New("the node waits for " + why)
 		}
@@ -76,7 +77,7 @@ func TestARefusedCopyStaysRefused(t *testing.T) {
 	stopAll(nodes[1:])
 	backup := n.fs.(*vfs.Mem).CrashCloneWith(vfs.LoseUnsynced())
 	n.start()
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if witness.marks.Load().Of(3) != n.marks.Load().Latest() {
 			return errors.New("node 1 lacks the latest mark of node 3")
 		}

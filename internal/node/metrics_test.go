@@ -10,6 +10,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster/gossip"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // measured returns the sum of a metric's series on a node. want are labels that a series must have,
@@ -45,7 +46,7 @@ func measured(t *testing.T, n *testNode, name string, want ...string) (sum float
 // becomes waits until the sum of a metric over nodes is a value.
 func becomes(t *testing.T, nodes []*testNode, want float64, name string, labels ...string) {
 	t.Helper()
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		sum := 0.0
 		for _, n := range nodes {
 			got, _ := measured(t, n, name, labels...)
@@ -68,7 +69,7 @@ func TestMetricsTellWhatACrashDoes(t *testing.T) {
 	c := client(t, nodes)
 	createTopics(t, c, 6, 3, "numbers")
 	createTopics(t, c, 2, 1, "single")
-	eventually(t, func() error { return allLed(nodes, "numbers", "single") })
+	poll.NoError(t, bound, func() error { return allLed(nodes, "numbers", "single") })
 	const records = 60
 	for i := range records {
 		produce(t, c, "numbers", int32(i%6), fmt.Sprint(i))
@@ -88,7 +89,7 @@ func TestMetricsTellWhatACrashDoes(t *testing.T) {
 	committed := kadm.Offsets{}
 	committed.AddOffset("numbers", 0, 4, -1)
 	committed.AddOffset("numbers", 1, 9, -1)
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		res, err := kadm.NewClient(c).CommitOffsets(testContext(t), "readers", committed)
 		return cmp.Or(err, res.Error())
 	})
@@ -103,7 +104,7 @@ func TestMetricsTellWhatACrashDoes(t *testing.T) {
 		}
 		committed.AddOffset("single", p, 1, -1)
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		res, err := kadm.NewClient(c).CommitOffsets(testContext(t), "readers", committed)
 		return cmp.Or(err, res.Error())
 	})
@@ -196,7 +197,7 @@ func TestLogSaysThatPartitionsSuffer(t *testing.T) {
 	startAll(nodes)
 	defer func() { stopAll(nodes) }()
 	createTopics(t, client(t, nodes), 20, 3, "numbers")
-	eventually(t, func() error { return allLed(nodes, "numbers") })
+	poll.NoError(t, bound, func() error { return allLed(nodes, "numbers") })
 	says := func(text string) func() error {
 		return func() error {
 			if !strings.Contains(nodes[0].log.String(), text) {
@@ -206,9 +207,9 @@ func TestLogSaysThatPartitionsSuffer(t *testing.T) {
 		}
 	}
 	nodes[2].stop()
-	eventually(t, says(`level=WARN msg="`+someUnderReplicated+`" leaderless=0 under_replicated=20 partitions=20 such_as="numbers-0: led by node`))
+	poll.NoError(t, bound, says(`level=WARN msg="`+someUnderReplicated+`" leaderless=0 under_replicated=20 partitions=20 such_as="numbers-0: led by node`))
 	nodes[2].start()
-	eventually(t, says(`level=INFO msg="`+allHealthy+`"`))
+	poll.NoError(t, bound, says(`level=INFO msg="`+allHealthy+`"`))
 }
 
 func TestAPartitionIsNewForTwoChecks(t *testing.T) {

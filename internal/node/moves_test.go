@@ -17,13 +17,14 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/wal"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // reassign moves a partition to the given nodes. It repeats the request, because on a busy machine
 // a node may be considered dead for a moment, and is refused as a target then.
 func reassign(t *testing.T, n *testNode, topic string, partition int32, nodes ...int32) {
 	t.Helper()
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		res := n.core.Load().controller.Reassign(testContext(t), []controller.Reassignment{{Topic: topic, Partition: partition, Nodes: nodes}}, false)
 		if res[0].Err != nil {
 			return fmt.Errorf("moving %s-%d to %v: %w", topic, partition, nodes, res[0].Err)
@@ -115,7 +116,7 @@ func (p *producer) count() int {
 func (p *producer) more(n int) {
 	p.t.Helper()
 	from := p.count()
-	eventually(p.t, func() error {
+	poll.NoError(p.t, bound, func() error {
 		if have := p.count(); have < from+n {
 			return &stalled{p, have - from, n}
 		}
@@ -195,7 +196,7 @@ func movable(t *testing.T, n int) ([]*testNode, *producer) {
 func createOn(t *testing.T, nodes []*testNode, topic string, on ...int32) {
 	t.Helper()
 	asked := false
-	eventually(t, func() error { // as in reassign
+	poll.NoError(t, bound, func() error { // as in reassign
 		res := nodes[0].core.Load().controller.CreateTopics(testContext(t),
 			[]controller.NewTopic{{Name: topic, Partitions: -1, ReplicationFactor: -1, Assignments: [][]int32{on}}}, false)
 		if asked && errors.Is(res[0].Err, controller.ErrTopicExists) {
@@ -204,7 +205,7 @@ func createOn(t *testing.T, nodes []*testNode, topic string, on ...int32) {
 		asked = true
 		return res[0].Err
 	})
-	eventually(t, func() error { return allLed(nodes, topic) })
+	poll.NoError(t, bound, func() error { return allLed(nodes, topic) })
 }
 
 // A partition moves to other nodes while records are written. All records arrive once, in order,
@@ -213,10 +214,10 @@ func TestPartitionMovesUnderLoad(t *testing.T) {
 	nodes, load := movable(t, 3)
 	before := partitionOf(nodes[0], "moving", 0)
 	reassign(t, nodes[2], "moving", 0, 3)
-	eventually(t, func() error { return onNodes(nodes, "moving", 0, 3) })
+	poll.NoError(t, bound, func() error { return onNodes(nodes, "moving", 0, 3) })
 	load.more(50)
 	reassign(t, nodes[0], "moving", 0, 1, 2)
-	eventually(t, func() error { return onNodes(nodes, "moving", 0, 1, 2) })
+	poll.NoError(t, bound, func() error { return onNodes(nodes, "moving", 0, 1, 2) })
 	load.more(50)
 	after := partitionOf(nodes[0], "moving", 0)
 	if after.Group != before.Group {
@@ -227,7 +228,7 @@ func TestPartitionMovesUnderLoad(t *testing.T) {
 			t.Errorf("replica %d of node %d came back as %+v", before.Replicas[i].ID, r.Node, r)
 		}
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		for _, n := range nodes {
 			for _, log := range n.wal.Groups() {
 				if log != metadata.MetadataGroup && !slices.ContainsFunc(after.Replicas,
@@ -270,7 +271,7 @@ func TestMoveSurvivesRestarts(t *testing.T) {
 				load.more(20)
 			}
 			victim.start()
-			eventually(t, func() error { return onNodes(nodes, "moving", 0, 4, 3, 2) })
+			poll.NoError(t, bound, func() error { return onNodes(nodes, "moving", 0, 4, 3, 2) })
 			load.more(20)
 			load.verify(nodes)
 		})
@@ -294,7 +295,7 @@ func TestMoveIsCancelled(t *testing.T) {
 	nodes[2].stop()
 	load.more(20)
 	asked := false
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		err := cancel()
 		if asked && errors.Is(err, controller.ErrNoReassignment) { // an earlier request succeeded, but its answer was late
 			return nil
@@ -302,13 +303,13 @@ func TestMoveIsCancelled(t *testing.T) {
 		asked = true
 		return err
 	})
-	eventually(t, func() error { return onNodes(nodes, "moving", 0, 1, 2) })
+	poll.NoError(t, bound, func() error { return onNodes(nodes, "moving", 0, 1, 2) })
 	if p := partitionOf(nodes[0], "moving", 0); !slices.Equal(p.Replicas, before.Replicas) {
 		t.Errorf("replicas %v, were %v", p.Replicas, before.Replicas)
 	}
 	load.more(20)
 	nodes[2].start()
-	eventually(t, func() error { return onNodes(nodes, "moving", 0, 1, 2) })
+	poll.NoError(t, bound, func() error { return onNodes(nodes, "moving", 0, 1, 2) })
 	load.verify(nodes)
 }
 
@@ -328,7 +329,7 @@ func TestDamagedReplicaIsReplaced(t *testing.T) {
 	victim.spoilLog(t, before.Group, wal.KindCreate, wal.KindCheckpoint)
 	load.more(20)
 	victim.start()
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		p := partitionOf(nodes[0], "precious", 0)
 		if p.Replicas[2].ID == before.Replicas[2].ID {
 			return fmt.Errorf("replica %d is still there: %+v", p.Replicas[2].ID, p.Change)
@@ -337,7 +338,7 @@ func TestDamagedReplicaIsReplaced(t *testing.T) {
 	})
 	load.more(20)
 	load.verify(nodes)
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		var ends []int64
 		for _, n := range nodes {
 			p, ok := n.core.Load().partitions.Lookup("precious", 0)

@@ -14,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // slowDisk is a disk whose syncs of the write-ahead log take long.
@@ -80,7 +81,7 @@ func TestABusyClusterKeepsTheOrderOfAPipeliningProducer(t *testing.T) {
 			startAll(nodes)
 			defer stopAll(nodes)
 			createTopics(t, client(t, nodes), 1, int16(c.nodes), "t")
-			eventually(t, func() error { return allLed(nodes, "t") })
+			poll.NoError(t, bound, func() error { return allLed(nodes, "t") })
 			group := nodes[0].image().Topics.At("t").Partitions[0].Group
 			handOver := func(to int32) {
 				for _, n := range nodes {
@@ -92,7 +93,7 @@ func TestABusyClusterKeepsTheOrderOfAPipeliningProducer(t *testing.T) {
 			from := nodes
 			if c.oneAddress {
 				handOver(2)
-				eventually(t, func() error {
+				poll.NoError(t, bound, func() error {
 					if node, _ := nodes[0].core.Load().view.Leader(group); node != 2 {
 						return fmt.Errorf("node %d leads", node)
 					}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth/certs/certstest"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // setForAll sets a config of all brokers, and returns the error with its message.
@@ -39,7 +40,7 @@ func TestACLsAreEnforcedOnlyIfNoStrangerCanJoin(t *testing.T) {
 		nodes[1].stop()
 		nodes[1].cfg.PeerTLS = security
 		nodes[1].start()
-		eventually(t, func() error { return reach(nodes, nodes...) })
+		poll.NoError(t, bound, func() error { return reach(nodes, nodes...) })
 	}
 	nodes[1].cfg.PeerTLS = config.PeerTLSOptional
 	startAll(nodes)
@@ -53,7 +54,7 @@ func TestACLsAreEnforcedOnlyIfNoStrangerCanJoin(t *testing.T) {
 		t.Fatal(err)
 	}
 	restart(config.PeerTLSOptional)
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if !strings.Contains(nodes[1].log.String(), "ACLs protect nothing") {
 			return errors.New("the node that admits strangers does not say so")
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // If there is no memory for another idempotent producer, its client tries again until others have
@@ -42,7 +43,7 @@ func TestANewProducerWaitsForRoom(t *testing.T) {
 		done <- r.Offset
 	}()
 	manager := n.core.Load().partitions
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if f := manager.Producers(); f.Refused == 0 {
 			return errors.New("no producer was refused")
 		}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // The registration of a node's earlier process may arrive after that of the present one. The
@@ -22,7 +23,7 @@ func TestALateRegistrationIsCorrected(t *testing.T) {
 	if err := c.RegisterNode(t.Context(), earlier); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		img, err := c.Read(t.Context())
 		if err == nil && img.Nodes[2].KafkaPort != present.KafkaPort {
 			return fmt.Errorf("node 2 is registered with port %d, and listens on %d", img.Nodes[2].KafkaPort, present.KafkaPort)

@@ -16,6 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // unregister removes a node from the cluster as Kafka's tools do.
@@ -44,7 +45,7 @@ func TestRemovedNodeGivesItsVoteAway(t *testing.T) {
 	load.more(20)
 	gone := nodes[2]
 	c := client(t, nodes[:2])
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		resp, err := unregister(t, c, 3)
 		if err == nil {
 			t.Fatalf("a node that runs was removed: %+v", resp)
@@ -55,7 +56,7 @@ func TestRemovedNodeGivesItsVoteAway(t *testing.T) {
 		return nil
 	})
 	gone.stop()
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		resp, err := unregister(t, c, 3)
 		if !errors.Is(err, kerr.PolicyViolation) {
 			return fmt.Errorf("a node with replicas: %v", err)
@@ -68,14 +69,14 @@ func TestRemovedNodeGivesItsVoteAway(t *testing.T) {
 	adm := kadm.NewClient(c)
 	var moves kadm.AlterPartitionAssignmentsReq
 	moves.Assign("precious", 0, []int32{4, 1, 2})
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		res, err := adm.AlterPartitionAssignments(testContext(t), moves)
 		return errors.Join(err, res["precious"][0].Err)
 	})
 	up := []*testNode{nodes[0], nodes[1], nodes[3]}
-	eventually(t, func() error { return onNodes(up, "precious", 0, 4, 1, 2) })
+	poll.NoError(t, bound, func() error { return onNodes(up, "precious", 0, 4, 1, 2) })
 	asked := false
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		resp, err := unregister(t, c, 3)
 		if err != nil && !(asked && errors.Is(err, kerr.BrokerIDNotRegistered)) { // an earlier request succeeded, but its answer was late
 			asked = true
@@ -83,13 +84,13 @@ func TestRemovedNodeGivesItsVoteAway(t *testing.T) {
 		}
 		return nil
 	})
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if _, err := unregister(t, c, 3); !errors.Is(err, kerr.BrokerIDNotRegistered) {
 			return fmt.Errorf("a node that has gone: %v", err)
 		}
 		return nil
 	})
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		for _, n := range up {
 			if slices.Contains(n.client.Peers(), 3) {
 				return fmt.Errorf("node %d still dials node 3", n.cfg.ID())
@@ -160,7 +161,7 @@ func TestPreferredLeaderIsElected(t *testing.T) {
 		}
 		return err
 	}
-	eventually(t, func() error { // on a busy machine the leadership may move meanwhile, and the test is repeated
+	poll.NoError(t, bound, func() error { // on a busy machine the leadership may move meanwhile, and the test is repeated
 		l := leaderOf(t, nodes, "led", 0)
 		if r, ok := l.core.Load().raft.Lookup("led", 0); ok && l.cfg.ID() == 2 {
 			r.TransferLeadership(3)

@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // A node starts with the metadata that it has saved. An operator may have raised a topic's
@@ -56,14 +57,14 @@ func TestAReturningNodeDeletesNothingByOldConfigs(t *testing.T) {
 		t.Fatal(err)
 	}
 	var p *partition.Partition
-	until(t, "the only replica leads", func() bool {
+	poll.Until(t, bound, "the only replica leads", func() bool {
 		if core := n.core.Load(); core != nil {
 			p, _ = core.partitions.Lookup("orders", 0)
 		}
 		return p != nil && p.Leading() != 0
 	})
 	before := asked.Load()
-	until(t, "several rounds of maintenance", func() bool { return asked.Load() > before+20 })
+	poll.Until(t, bound, "several rounds of maintenance", func() bool { return asked.Load() > before+20 })
 	if n.core.Load().cleanerSettings().Enabled {
 		t.Error("the node compacts by its old metadata")
 	}
@@ -86,9 +87,9 @@ func TestAReturningNodeDeletesNothingByOldConfigs(t *testing.T) {
 	}
 
 	alter(t, nodes, "orders", set("retention.ms", "1000"))
-	until(t, "retention works again", func() bool { return p.LogStart() == 1 })
+	poll.Until(t, bound, "retention works again", func() bool { return p.LogStart() == 1 })
 	alter(t, nodes, "", set(config.ProducerExpiry, "1"))
-	until(t, "producers expire again", func() bool { return p.ProducerCount() == 0 })
+	poll.Until(t, bound, "producers expire again", func() bool { return p.ProducerCount() == 0 })
 	if !n.core.Load().cleanerSettings().Enabled {
 		t.Error("the node does not compact")
 	}

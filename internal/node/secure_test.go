@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/certs/certstest"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // Each listener has its own clients, who are told the addresses of that listener only.
@@ -28,7 +29,7 @@ func TestClientsStayOnTheirListener(t *testing.T) {
 	defer stopAll(nodes)
 	open := client(t, nodes)
 	createTopics(t, open, 6, 3, "text")
-	eventually(t, func() error { return allLed(nodes, "text") })
+	poll.NoError(t, bound, func() error { return allLed(nodes, "text") })
 
 	var seeds []string
 	for _, n := range nodes {
@@ -71,7 +72,7 @@ func TestClusterMovesToTLSUnderLoad(t *testing.T) {
 	startAll(nodes)
 	defer stopAll(nodes)
 	createTopics(t, client(t, nodes), 1, 3, "moving")
-	eventually(t, func() error { return allLed(nodes, "moving") })
+	poll.NoError(t, bound, func() error { return allLed(nodes, "moving") })
 	p := startProducer(t, nodes, "moving")
 	dirs := map[int32]string{}
 	for _, n := range nodes {
@@ -82,8 +83,8 @@ func TestClusterMovesToTLSUnderLoad(t *testing.T) {
 			n.stop()
 			n.cfg.CertsDir, n.cfg.PeerTLS = dirs[n.cfg.NodeID], mode
 			n.start()
-			eventually(t, func() error { return reach(nodes, nodes...) })
-			eventually(t, func() error { return allLed(nodes, "moving") })
+			poll.NoError(t, bound, func() error { return reach(nodes, nodes...) })
+			poll.NoError(t, bound, func() error { return allLed(nodes, "moving") })
 			p.more(10)
 		}
 	}
@@ -95,7 +96,7 @@ func TestClusterMovesToTLSUnderLoad(t *testing.T) {
 			step.issuer.Renew(dirs[n.cfg.NodeID], n.cfg.NodeID, time.Hour, step.trusted...)
 			n.ReloadCertificates()
 			p.more(10)
-			eventually(t, func() error { return reach(nodes, nodes...) })
+			poll.NoError(t, bound, func() error { return reach(nodes, nodes...) })
 		}
 	}
 	for _, n := range nodes {
@@ -131,7 +132,7 @@ func TestCertificatesAloneCloseTheNode(t *testing.T) {
 	}
 	const want = `msg="a login was refused" principal="" host=127.0.0.1 operation=Login resource=Listener name=SSL ` +
 		`reason="tls: client didn't provide a certificate"`
-	eventually(t, func() error { // the client may hear of it first
+	poll.NoError(t, bound, func() error { // the client may hear of it first
 		if !strings.Contains(n.log.String(), want) {
 			return fmt.Errorf("the log lacks %s", want)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 	uiclient "github.com/chronik-go/chronik/internal/ui/client"
 )
 
@@ -47,7 +48,7 @@ func TestANodeThatLacksAListenerIsNamedAndAvoided(t *testing.T) {
 	c := client(t, nodes[:2])
 	status := func(c *kgo.Client, healthy bool, want ...string) {
 		t.Helper()
-		eventually(t, func() error {
+		poll.NoError(t, bound, func() error {
 			o, err := (&uiclient.Cluster{Client: c, Admin: kadm.NewClient(c)}).Overview(testContext(t))
 			if err != nil {
 				return err

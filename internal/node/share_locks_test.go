@@ -11,13 +11,14 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // A member loses its connection, and the load balancer gives it another node. The first node learns
 // of the loss only later.
 func TestShareLocksOutliveAnEarlierConnectionToAnotherNode(t *testing.T) {
 	j := startJobs(t, newTestCluster(t, 2, quickShares, steady, behindOneAddress), 1)
-	eventually(t, func() error { return allLed(j.nodes, "jobs") })
+	poll.NoError(t, bound, func() error { return allLed(j.nodes, "jobs") })
 	j.subscribe()
 	j.send(2)
 	before, after, b := j.worker(j.nodes[0], "a"), j.worker(j.nodes[1], "a"), j.worker(j.nodes[1], "b")
@@ -106,7 +107,7 @@ func TestShareDeadLetterOfAHugeRecordHasOnlyHeaders(t *testing.T) {
 // A member comes back through another node during a long job, and renews its lock there.
 func TestShareLockThatIsRenewedOutlivesAnEarlierConnection(t *testing.T) {
 	j := startJobs(t, newTestCluster(t, 2, quickShares, steady, behindOneAddress), 1)
-	eventually(t, func() error { return allLed(j.nodes, "jobs") })
+	poll.NoError(t, bound, func() error { return allLed(j.nodes, "jobs") })
 	j.subscribe()
 	j.send(2)
 	before, after, b := j.worker(j.nodes[0], "a"), j.worker(j.nodes[1], "a"), j.worker(j.nodes[1], "b")

@@ -18,6 +18,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/partition/share"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // jobs is a cluster with the topic "jobs", for the share group "g".
@@ -46,7 +47,7 @@ func startJobs(t *testing.T, nodes []*testNode, partitions int32) *jobs {
 func (j *jobs) configure(name, value string) {
 	change := controller.ConfigChange{Resource: controller.Resource{Type: controller.ResourceGroup, Name: "g"},
 		Ops: []config.Op{{Kind: config.OpSet, Name: name, Value: &value}}}
-	eventually(j.t, func() error {
+	poll.NoError(j.t, bound, func() error {
 		err := j.nodes[0].core.Load().controller.AlterConfigs(testContext(j.t), []controller.ConfigChange{change}, false)[0].Err
 		for _, n := range j.nodes {
 			_, late := n.core.Load().controller.Read(testContext(j.t))
@@ -67,7 +68,7 @@ func answerOf[R any](j *jobs, req interface {
 	RequestWith(context.Context, kmsg.Requestor) (R, error)
 }) (resp R) {
 	j.t.Helper()
-	eventually(j.t, func() (err error) {
+	poll.NoError(j.t, bound, func() (err error) {
 		resp, err = req.RequestWith(testContext(j.t), j.c)
 		return err
 	})
@@ -83,7 +84,7 @@ func (j *jobs) want(what string, got, want any) {
 
 func (j *jobs) await(what string, want any, get func() any) {
 	j.t.Helper()
-	eventually(j.t, func() error {
+	poll.NoError(j.t, bound, func() error {
 		if got := get(); fmt.Sprint(got) != fmt.Sprint(want) {
 			return fmt.Errorf("%s: %v, want %v", what, got, want)
 		}

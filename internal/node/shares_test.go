@@ -23,6 +23,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 const longPoll = 300_000 // ms; above bound
@@ -38,7 +39,7 @@ func inBothModes(t *testing.T, test func(*jobs, *testNode)) {
 	})
 	t.Run("one address", func(t *testing.T) {
 		j := startJobs(t, newTestCluster(t, 2, quickShares, steady, behindOneAddress), 1)
-		eventually(t, func() error { return allLed(j.nodes, "jobs") })
+		poll.NoError(t, bound, func() error { return allLed(j.nodes, "jobs") })
 		test(j, j.nodes[1-slices.Index(j.nodes, leaderOf(t, j.nodes, "jobs", 0))])
 	})
 }
@@ -284,7 +285,7 @@ func TestShareStateMovesWithItsPartition(t *testing.T) {
 	j := startJobs(t, newTestCluster(t, 2, quickShares), 1)
 	moveTo := func(id int32) *worker {
 		reassign(t, j.nodes[0], "jobs", 0, id)
-		eventually(t, func() error { return cmp.Or(onNodes(j.nodes, "jobs", 0, id), allLed(j.nodes, "jobs")) })
+		poll.NoError(t, bound, func() error { return cmp.Or(onNodes(j.nodes, "jobs", 0, id), allLed(j.nodes, "jobs")) })
 		return j.worker(leaderOf(t, j.nodes[id-1:id], "jobs", 0), "w")
 	}
 	w := moveTo(1)

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // A single node serves, and has all data after it was closed and opened again.
@@ -94,7 +95,7 @@ func TestFilesOfADeletedPartitionGoAtTheNextStart(t *testing.T) {
 		}
 		return nil
 	}
-	eventually(t, missing)
+	poll.NoError(t, bound, missing)
 	next := n.image().NextGroup
 	n.stop()
 	stay := []string{fmt.Sprintf("kept/0.%d", kept), fmt.Sprintf("later/0.%d", next), "notes/0.x"}
@@ -104,7 +105,7 @@ func TestFilesOfADeletedPartitionGoAtTheNextStart(t *testing.T) {
 		}
 	}
 	n.start()
-	eventually(t, missing)
+	poll.NoError(t, bound, missing)
 	for _, dir := range stay {
 		if _, err := n.fs.List(filepath.Join(topics, dir)); err != nil {
 			t.Error(err)

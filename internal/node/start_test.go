@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // dyingPeer is node 2. It dies just after the core has found it connected.
@@ -95,7 +96,7 @@ func TestHandOverTriesEachSuccessor(t *testing.T) {
 	}
 	c := nodes[0].core.Load()
 	nodes[3].stop()
-	until(t, "node 4 is gone", func() bool { return !c.view.Live(4) })
+	poll.Until(t, bound, "node 4 is gone", func() bool { return !c.view.Live(4) })
 	if left := c.balancer.TransferLeaderships(testContext(t), 200*time.Millisecond); left > 0 {
 		t.Errorf("%d leaderships are left", left)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // A node with a thousand partitions (fewer with the race detector) has all of them after a restart,
@@ -25,7 +26,7 @@ func TestRestartWithThousandPartitions(t *testing.T) {
 		count = 300
 	}
 	createTopics(t, c, count, 1, "wide")
-	eventually(t, func() error { return allLed(nodes, "wide") })
+	poll.NoError(t, bound, func() error { return allLed(nodes, "wide") })
 	t.Logf("%d partitions created and led: %v", count, time.Since(began))
 	some := []int32{0, count/2 - 1, count - 1}
 	for _, p := range some {
@@ -38,7 +39,7 @@ func TestRestartWithThousandPartitions(t *testing.T) {
 	began = time.Now()
 	n.start()
 	t.Logf("restart to ready: %v", time.Since(began))
-	eventually(t, func() error { return allLed(nodes, "wide") })
+	poll.NoError(t, bound, func() error { return allLed(nodes, "wide") })
 	t.Logf("all led: %v", time.Since(began))
 	for _, p := range some {
 		if got := consume(t, nodes, "wide", p, 1); got[0] != fmt.Sprint("to ", p) {
@@ -89,7 +90,7 @@ func TestClusterComesBackAtOtherAddresses(t *testing.T) {
 		t.Errorf("the records are %q", got)
 	}
 	for _, p := range peers {
-		eventually(t, func() error {
+		poll.NoError(t, bound, func() error {
 			for _, n := range nodes {
 				if at := n.image().Nodes[p.ID].RaftAddr; at != p.Addr {
 					return fmt.Errorf("node %d has node %d at %s, not at %s", n.cfg.ID(), p.ID, at, p.Addr)

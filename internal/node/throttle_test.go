@@ -14,6 +14,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/service/reconcile"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func set(name, value string) kadm.AlterConfig {
@@ -52,7 +53,7 @@ func alter(t *testing.T, nodes []*testNode, topic string, ops ...kadm.AlterConfi
 		return nil
 	}
 	for _, n := range nodes {
-		eventually(t, func() error { return has(n) })
+		poll.NoError(t, bound, func() error { return has(n) })
 	}
 }
 
@@ -116,7 +117,7 @@ func TestThrottledMovesHoldNobodyUp(t *testing.T) {
 	createOn(t, nodes, "quick", 1)
 	produce(t, c, "quick", 0, "x")
 	reassign(t, nodes[0], "quick", 0, 3)
-	eventually(t, func() error { return onNodes(nodes, "quick", 0, 3) })
+	poll.NoError(t, bound, func() error { return onNodes(nodes, "quick", 0, 3) })
 	for i := range reconcile.MaxCatchUps + 1 {
 		if to := moving(t, admin, fmt.Sprint("slow-", i)); !slices.Equal(to, []int32{2}) {
 			t.Errorf("at a rate of nothing slow-%d has moved: to %v", i, to)
@@ -159,9 +160,9 @@ func testThrottledMove(t *testing.T, side string) {
 	begun := time.Now()
 	reassign(t, nodes[1], "moving", 0, 3, 2)
 	for _, n := range nodes { // each of them must answer
-		until(t, "every node knows of the move", func() bool { return partitionOf(n, "moving", 0).Change != nil })
+		poll.Until(t, bound, "every node knows of the move", func() bool { return partitionOf(n, "moving", 0).Change != nil })
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if to := moving(t, admin, "moving"); !slices.Equal(to, []int32{3}) {
 			return fmt.Errorf("moving to %v", to)
 		}
@@ -193,7 +194,7 @@ func testThrottledMove(t *testing.T, side string) {
 			t.Fatalf("%d bytes have moved, at most %d should have", bytes, most)
 		}
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		obeys()
 		if bytes, waited := spent(); bytes > 0 && waited > time.Second {
 			return nil
@@ -212,7 +213,7 @@ func testThrottledMove(t *testing.T, side string) {
 		follower = fast
 	}
 	throttleMoves(t, nodes, "moving", leader, follower)
-	eventually(t, func() error { return onNodes(nodes, "moving", 0, 3, 2) })
+	poll.NoError(t, bound, func() error { return onNodes(nodes, "moving", 0, 3, 2) })
 	if bytes, _ := spent(); bytes < int64(len(want)*(size-1024)) {
 		t.Errorf("only %d bytes were counted of %d", bytes, len(want)*(size-1024))
 	}

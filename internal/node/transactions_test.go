@@ -15,6 +15,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // readCommitted reads the committed records of a topic up to the last stable offset, and returns
@@ -201,7 +202,7 @@ func TestATopicThatIsCreatedAgainIsInNoEarlierTransaction(t *testing.T) {
 		if err := c.EndTransaction(testContext(t), kgo.TryCommit); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, func() error {
+		poll.NoError(t, bound, func() error {
 			all, err := admin.DescribeTransactions(testContext(t), "writer")
 			if state := all["writer"].State; err != nil || state != txn.CompleteCommit.String() {
 				return fmt.Errorf("%v: the transaction is %s", err, state)

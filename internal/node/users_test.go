@@ -13,6 +13,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth/certs/certstest"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // closedCluster starts nodes that enforce ACLs, and returns a function that logs in at some of
@@ -61,7 +62,7 @@ func TestALostAdministratorComesBackIn(t *testing.T) {
 	n.cfg.KafkaAddr += ",127.0.0.1:0?name=rescue&mode=one-address"
 	n.cfg.Kafka[config.SuperUsers] = "User:ANONYMOUS"
 	n.start()
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if !strings.Contains(n.log.String(), "--bootstrap-user-file has no effect") {
 			return errors.New("the node does not say that the changed file has no effect")
 		}
@@ -70,7 +71,7 @@ func TestALostAdministratorComesBackIn(t *testing.T) {
 	if err := login("hunter2", n).Ping(testContext(t)); err == nil {
 		t.Error("the password in the changed file is valid")
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		return setPassword(t, client(t, nil, kgo.SeedBrokers(n.kafka.server.Addr("RESCUE").String())), "third")
 	})
 	if err := login("third", nodes[1]).Ping(testContext(t)); err != nil {

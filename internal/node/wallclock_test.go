@@ -14,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // settableClock is the system's clock, with a wall time that can jump.
@@ -40,7 +41,7 @@ func TestWrongClock(t *testing.T) {
 	startAll(nodes)
 	c := client(t, nodes)
 	createTopics(t, c, 6, 3, "t")
-	eventually(t, func() error { return allLed(nodes, "t") })
+	poll.NoError(t, bound, func() error { return allLed(nodes, "t") })
 	third := nodes[2].core.Load()
 	led := func() (n int) {
 		for _, r := range third.raft.Replicas() {
@@ -54,14 +55,14 @@ func TestWrongClock(t *testing.T) {
 		t.Fatal("node 3 leads nothing at first")
 	}
 	clocks[2].jump(3 * time.Hour)
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if n := led(); n > 0 {
 			return fmt.Errorf("node 3 leads %d Raft groups with a clock that is three hours ahead", n)
 		}
 		return nil
 	})
 	clocks[2].jump(-3 * time.Hour)
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		for _, r := range nodes[0].core.Load().raft.Replicas() {
 			r.TransferLeadership(3)
 		}
@@ -82,7 +83,7 @@ func TestWrongClock(t *testing.T) {
 	if err := late.open(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if err := late.readiness(); err == nil || !strings.Contains(err.Error(), "ahead of those of the others: set it") {
 			return fmt.Errorf("node 4 waits for: %v", err)
 		}

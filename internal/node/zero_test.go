@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // Kafka's node ids begin at 0, and a cluster that is moved keeps them.
@@ -61,7 +62,7 @@ func TestAClusterWithNodeZero(t *testing.T) {
 	for i, n := range nodes {
 		n.stop()
 		n.start()
-		eventually(t, func() error { return allLed(nodes, "orders") })
+		poll.NoError(t, bound, func() error { return allLed(nodes, "orders") })
 		write(fmt.Sprint("after restart ", i))
 	}
 	for p := range int32(6) {

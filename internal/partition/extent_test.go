@@ -11,6 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/storage/segment"
 	"github.com/chronik-go/chronik/internal/storage/wal"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // writtenOnce makes every partition count as busy, so that its records are written only once, to an
@@ -25,7 +26,7 @@ func TestRecordsThatWereNeverCommittedAreGoneAfterARestart(t *testing.T) {
 		l.FlushInterval = time.Hour // a checkpoint would end the file
 	})
 	seq := int32(0)
-	eventually(t, "records are written once", func() bool {
+	poll.Until(t, patience, "records are written once", func() bool {
 		c.mustProduce(0, batchSpec{records: 2, producer: 1, seq: seq})
 		seq += 2
 		n, _ := c.leader(0)
@@ -47,7 +48,7 @@ func TestRecordsThatWereNeverCommittedAreGoneAfterARestart(t *testing.T) {
 	p.store.Release()
 	written := old.log.Stats().ExtentBytes
 	p.Produce(makeBatch(t, batchSpec{records: 3, value: "never committed"}), func(ProduceResult) {})
-	eventually(t, "the leader has written them", func() bool { return old.log.Stats().ExtentBytes > written })
+	poll.Until(t, patience, "the leader has written them", func() bool { return old.log.Stats().ExtentBytes > written })
 	old.cut(1)
 	for _, n := range c.nodes {
 		if n != old {
@@ -198,12 +199,12 @@ func TestATimestampInTheFutureDoesNotKeepABusyPartitionsFileOpen(t *testing.T) {
 	})
 	n, p := c.leader(0)
 	future := time.Now().AddDate(1, 0, 0).UnixMilli()
-	eventually(t, "records are written once", func() bool {
+	poll.Until(t, patience, "records are written once", func() bool {
 		c.mustProduce(0, batchSpec{ts: future})
 		return n.log.Stats().ExtentBytes > 0
 	})
 	files, began := len(logFiles(t, p)), time.Now()
-	eventually(t, "a record comes after segment.ms", func() bool {
+	poll.Until(t, patience, "a record comes after segment.ms", func() bool {
 		now := time.Now()
 		c.mustProduce(0, batchSpec{ts: now.UnixMilli()})
 		return now.Sub(began) > 2*age

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/storage/wal"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // The records that a checkpoint covers must be found after a power cut, so that the names of all
@@ -162,7 +163,7 @@ func TestStopWithoutTimeToFlushLosesNothing(t *testing.T) {
 		n.fs = n.fs.(*vfs.Mem).CrashClone(1)
 		n.start()
 		for i := range parts {
-			eventually(t, "every record is back", func() bool { return n.part(i).HighWatermark() == 3 })
+			poll.Until(t, patience, "every record is back", func() bool { return n.part(i).HighWatermark() == 3 })
 		}
 	}
 }

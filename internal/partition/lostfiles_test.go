@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/compact"
 	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
 	"github.com/chronik-go/chronik/internal/storage/wal"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // loseFile restarts the first node without the file that holds an offset. The node leads again, and
@@ -275,15 +276,15 @@ func TestALeaderWithALostDirectoryGivesWay(t *testing.T) {
 	}
 	end := c.converge(0)
 	n, p := c.leader(0)
-	eventually(t, "a flush", func() bool { return !p.upkeep.dirty.Load() })
+	poll.Until(t, patience, "a flush", func() bool { return !p.upkeep.dirty.Load() })
 	n.dead.Store(true)
 	if err := n.fs.RemoveAll(p.current().Dir()); err != nil {
 		t.Fatal(err)
 	}
 	_, _ = p.Scrub().Step(1)
 	r, _ := n.svc.Lookup("r", 0)
-	eventually(t, "Raft fences the replica", r.Fenced)
-	eventually(t, "another leader", func() bool {
+	poll.Until(t, patience, "Raft fences the replica", r.Fenced)
+	poll.Until(t, patience, "another leader", func() bool {
 		next, _ := c.tryLeader(0)
 		return next != nil && next != n
 	})

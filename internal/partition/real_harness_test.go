@@ -22,23 +22,13 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/segment"
 	"github.com/chronik-go/chronik/internal/storage/wal"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // patience bounds every wait of the tests with real parts. It is long, because with the race
 // detector on a busy machine a cluster may take a minute for what usually takes a second. It is
 // shorter than the time that test/mutants gives a test.
 const patience = 100 * time.Second
-
-func eventually(t testing.TB, what string, cond func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(patience)
-	for !cond() {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %v: %s", patience, what)
-		}
-		time.Sleep(2 * time.Millisecond) // between two looks at a condition, not instead of one
-	}
-}
 
 // realCluster is a cluster of nodes, each with its own log, raft service and manager, which run on
 // their own goroutines. Queues in memory connect the nodes.
@@ -215,7 +205,7 @@ func (n *realNode) part(i int) *Partition {
 // leader waits until a replica leads a partition and serves, and returns it.
 func (c *realCluster) leader(i int) (n *realNode, p *Partition) {
 	c.t.Helper()
-	eventually(c.t, fmt.Sprintf("a leader of partition %d", i), func() bool {
+	poll.Until(c.t, patience, fmt.Sprintf("a leader of partition %d", i), func() bool {
 		n, p = c.tryLeader(i)
 		return p != nil
 	})
@@ -279,7 +269,7 @@ func (c *realCluster) converge(i int) (end int64) {
 	start := p.LogStart()
 	for _, n := range c.nodes {
 		q := n.part(i)
-		eventually(c.t, fmt.Sprintf("node %d has all of partition %d: %d of %d from %d of %d", n.id, i, q.HighWatermark(), end, q.LogStart(), start),
+		poll.Until(c.t, patience, fmt.Sprintf("node %d has all of partition %d: %d of %d from %d of %d", n.id, i, q.HighWatermark(), end, q.LogStart(), start),
 			func() bool { return q.HighWatermark() >= end && q.LogStart() >= start })
 		logs = append(logs, c.read(q, start, end))
 	}
@@ -296,7 +286,7 @@ func (c *realCluster) read(p *Partition, from, to int64) (out []byte) {
 	for from < to {
 		var res FetchResult
 		var err error
-		eventually(c.t, "the replica knows a leader", func() bool {
+		poll.Until(c.t, patience, "the replica knows a leader", func() bool {
 			res, err = p.Fetch(FetchRequest{Offset: from, MaxBytes: 1 << 20, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Follower: true})
 			return !errors.Is(err, multiraft.ErrNotLeader)
 		})

@@ -18,6 +18,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/storage/segment"
 	"github.com/chronik-go/chronik/internal/storage/wal"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // load is a set of idempotent producers that write to a partition, and the answers that they got.
@@ -174,7 +175,7 @@ func TestEverythingAtOnceOnRunningParts(t *testing.T) {
 	if moves < parts {
 		t.Fatalf("%d moves: the test shows nothing", moves)
 	}
-	eventually(t, "no log start moves any more", func() bool { return atomic.LoadInt64(&deletions) == 0 })
+	poll.Until(t, patience, "no log start moves any more", func() bool { return atomic.LoadInt64(&deletions) == 0 })
 	for i := range parts {
 		c.converge(i)
 		for _, n := range c.nodes {
@@ -273,7 +274,7 @@ func TestDeleteOfAnOpenPartitionUnderLoad(t *testing.T) {
 	c.leader(0)
 	c.leader(1)
 	old := c.nodes[0].part(0)
-	eventually(t, "some records", func() bool { return old.HighWatermark() > 200 })
+	poll.Until(t, patience, "some records", func() bool { return old.HighWatermark() > 200 })
 	w := NewWaiter()
 	old.Wait(1<<40, false, w)
 	for _, n := range c.nodes {
@@ -291,7 +292,7 @@ func TestDeleteOfAnOpenPartitionUnderLoad(t *testing.T) {
 	}
 	stop.Store(true)
 	wg.Wait()
-	eventually(t, "everybody is answered", func() bool { return asked.Load() == answered.Load() })
+	poll.Until(t, patience, "everybody is answered", func() bool { return asked.Load() == answered.Load() })
 	if _, err := old.Fetch(ask(0)); !errors.Is(err, multiraft.ErrStopped) && !errors.Is(err, multiraft.ErrNotLeader) {
 		t.Fatalf("a deleted partition answers %v", err)
 	}
@@ -299,7 +300,7 @@ func TestDeleteOfAnOpenPartitionUnderLoad(t *testing.T) {
 		t.Fatal("the neighbour suffers")
 	}
 	for _, n := range c.nodes {
-		eventually(t, "the files are gone", func() bool {
+		poll.Until(t, patience, "the files are gone", func() bool {
 			_, err := n.fs.Stat(fmt.Sprintf("/topics/r/0.%d", c.firstG))
 			return isNotExist(err) && n.log.Group(c.firstG) == nil
 		})
@@ -335,7 +336,7 @@ func leftBehind(t *testing.T) (c *realCluster, f *realNode, was int64) {
 	applied := r.AppliedIndex()
 	f.stop()
 	value := fmt.Sprintf("%04000d", 1)
-	eventually(t, "the logs forget", func() bool {
+	poll.Until(t, patience, "the logs forget", func() bool {
 		for range 10 {
 			c.mustProduce(0, batchSpec{records: 2, value: value})
 		}
@@ -352,7 +353,7 @@ func leftBehind(t *testing.T) (c *realCluster, f *realNode, was int64) {
 // mustDelete deletes all but the last few records on the current leader.
 func (c *realCluster) mustDelete(i int) {
 	c.t.Helper()
-	eventually(c.t, "records are deleted", func() bool {
+	poll.Until(c.t, patience, "records are deleted", func() bool {
 		_, p := c.tryLeader(i)
 		if p == nil {
 			return false
@@ -396,18 +397,18 @@ func TestFollowerBehindTheLogCatchesUpByDelta(t *testing.T) {
 			if x.deleted {
 				c.mustDelete(0)
 				for _, n := range c.nodes[:2] { // either may lead when it is back
-					eventually(t, "the files are gone", func() bool { return n.part(0).Size() < 256<<10 })
+					poll.Until(t, patience, "the files are gone", func() bool { return n.part(0).Size() < 256<<10 })
 				}
 			}
 			watch := count(&chunks, &snaps)
 			c.seen.Store(&watch)
 			f.start()
 			if x.cut {
-				eventually(t, "it has begun", func() bool { return chunks.Load() > 0 })
+				poll.Until(t, patience, "it has begun", func() bool { return chunks.Load() > 0 })
 				f.cut(uint64(chunks.Load()))
 				f.start()
 			}
-			eventually(t, "the follower is there", func() bool { return f.part(0).HighWatermark() >= p.HighWatermark() })
+			poll.Until(t, patience, "the follower is there", func() bool { return f.part(0).HighWatermark() >= p.HighWatermark() })
 			if snaps.Load() == 0 || chunks.Load() == 0 {
 				t.Fatalf("%d snapshots, %d chunks: the log did it", snaps.Load(), chunks.Load())
 			}
@@ -419,7 +420,7 @@ func TestFollowerBehindTheLogCatchesUpByDelta(t *testing.T) {
 			}
 			c.converge(0)
 			// The deletion may come as an entry behind the snapshot.
-			eventually(t, "the follower's log begins where the leader's does", func() bool { return f.part(0).LogStart() == p.LogStart() })
+			poll.Until(t, patience, "the follower's log begins where the leader's does", func() bool { return f.part(0).LogStart() == p.LogStart() })
 			if x.deleted == (p.LogStart() == 0) {
 				t.Fatalf("the leader's log begins at %d", p.LogStart())
 			}
@@ -427,7 +428,7 @@ func TestFollowerBehindTheLogCatchesUpByDelta(t *testing.T) {
 			c.mustProduce(0, batchSpec{records: 1})
 			c.converge(0)
 			r, _ := c.nodes[0].svc.Lookup("r", 0)
-			eventually(t, "it leads", func() bool {
+			poll.Until(t, patience, "it leads", func() bool {
 				n, q := c.tryLeader(0)
 				if q != nil && n != f {
 					r, _ = n.svc.Lookup("r", 0)

@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 	"github.com/chronik-go/chronik/test/harness"
 )
 
@@ -231,11 +232,8 @@ func TestMemoryStaysWithinItsLimit(t *testing.T) {
 // until waits until cond returns true.
 func (f *flood) until(t *testing.T, otherwise string, cond func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(floodBound); !cond(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Errorf("%s; never carried out: %q", otherwise, f.missing())
-			return
-		}
+	if poll.Every(50*time.Millisecond).For(floodBound).Wait(context.Background(), otherwise, cond) != nil {
+		t.Errorf("%s; never carried out: %q", otherwise, f.missing())
 	}
 }
 

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // browser is a Chromium without a window, driven by the Chrome DevTools Protocol over two pipes.
@@ -264,17 +266,15 @@ func (p *tab) try(expression string) (any, error) {
 // asked again.
 func (p *tab) until(t *testing.T, condition string) {
 	t.Helper()
-	end := time.Now().Add(bound)
-	for {
-		v, err := p.try(condition)
-		if err == nil && v == true {
-			return
+	err := poll.Every(20*time.Millisecond).For(bound).Retry(context.Background(), func() error {
+		if v, err := p.try(condition); err != nil || v != true {
+			return fmt.Errorf("%s (%v)", condition, err)
 		}
-		if time.Now().After(end) {
-			text, _ := p.try("document.body.innerText")
-			t.Fatalf("not within %v: %s (%v)\n%v", bound, condition, err, text)
-		}
-		<-time.After(20 * time.Millisecond)
+		return nil
+	})
+	if err != nil {
+		text, _ := p.try("document.body.innerText")
+		t.Fatalf("%v\n%v", err, text)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 	"github.com/chronik-go/chronik/test/harness"
 )
 
@@ -89,7 +90,7 @@ func workersShareAGroup(s site, jars string) {
 	s.must(java.Start())
 	s.t.Cleanup(func() { _ = java.Wait() })
 	var written, byHTTP, byJava []string
-	s.eventually("both work, and all jobs are done", func() bool {
+	poll.Until(s.t, bound, "both work, and all jobs are done", func() bool {
 		waiting := s.waits("POST /groups/g/take?topic=t&wait=1s")
 		if min(len(byHTTP), len(byJava)) < 10 {
 			for range 2 {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func TestASickNodeServesItsClientsAndSendsThemOn(t *testing.T) {
@@ -26,8 +27,8 @@ func TestASickNodeServesItsClientsAndSendsThemOn(t *testing.T) {
 		_ = c.Nodes[0].Signal(syscall.SIGCONT)
 		time.Sleep(100 * time.Millisecond)
 	})
-	s.eventually("it closes connections", func() bool { return watcher.ask("GET /", "").closes })
-	s.eventually("its stream ends", func() bool { name, _ := next(); return name == "" })
+	poll.Until(s.t, bound, "it closes connections", func() bool { return watcher.ask("GET /", "").closes })
+	poll.Until(s.t, bound, "its stream ends", func() bool { name, _ := next(); return name == "" })
 	degraded.want("POST /topics/t/records", "job", 200)
 	degraded.gets("GET /topics/t/records?from=start", "job")
 	s.at(1).want("POST /groups/g/accept", receipts(degraded.gets("POST /groups/g/take?topic=t&wait=30s", "job").Jobs...), 200)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // ledger has what the clients of a test were told.
@@ -102,7 +103,7 @@ func TestStatusesAreTrueWhileNodesAreKilled(t *testing.T) {
 	})
 	progress := func() {
 		goal := 0
-		s.eventually("more jobs are done", func() bool {
+		poll.Until(s.t, bound, "more jobs are done", func() bool {
 			return l.locked(func() bool { goal = cmp.Or(goal, len(l.accepted)+100); return len(l.accepted) >= goal })
 		})
 	}
@@ -121,7 +122,7 @@ func TestStatusesAreTrueWhileNodesAreKilled(t *testing.T) {
 		stop()
 	}
 	log := s.all("t")
-	s.eventually("all is read and taken", func() bool {
+	poll.Until(s.t, bound, "all is read and taken", func() bool {
 		return l.locked(func() bool { return len(l.read) >= len(log) && len(l.taken) >= len(log) })
 	})
 	l.mu.Lock()
@@ -150,14 +151,14 @@ func TestAStreamOutlastsALostMajority(t *testing.T) {
 	cursor := s.gets("GET /topics/t/records").Cursor
 	c.Nodes[1].Kill()
 	c.Nodes[2].Kill()
-	s.eventually("reads fail", func() bool { return s.ask("GET /topics/t/records?cursor="+cursor, "").status == 503 })
+	poll.Until(s.t, bound, "reads fail", func() bool { return s.ask("GET /topics/t/records?cursor="+cursor, "").status == 503 })
 	if name, a := s.follow("/topics/t/records?cursor=" + cursor)(); name != "unavailable" {
 		t.Fatal(name, a.text)
 	}
 	s.want("POST /topics/t/records", "refused", 503, "nothing was written")
 	s.must(c.Nodes[1].Start())
 	// The cursor's epochs have ended without a record.
-	s.eventually("reads succeed", func() bool { return s.ask("GET /topics/t/records", "").status == 200 })
+	poll.Until(s.t, bound, "reads succeed", func() bool { return s.ask("GET /topics/t/records", "").status == 200 })
 	s.want("POST /topics/t/records", "later", 200)
 	s.gets("GET /topics/t/records?cursor="+cursor, "later")
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/chronik-go/chronik/internal/node/nodetest"
 	"github.com/chronik-go/chronik/internal/storage/notation"
 	"github.com/chronik-go/chronik/internal/testutil/leaktest"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/test/harness"
 )
@@ -123,15 +124,6 @@ func (s site) must(err error) {
 	s.t.Helper()
 	if err != nil {
 		s.t.Fatal(err)
-	}
-}
-
-func (s site) eventually(what string, holds func() bool) {
-	s.t.Helper()
-	for late := time.Now().Add(bound); !holds(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(late) {
-			s.t.Fatal("not in time: ", what)
-		}
 	}
 }
 
@@ -307,9 +299,9 @@ func (s site) metric(name string) (sum float64) {
 
 // waits begins a long poll, and returns once it waits.
 func (s site) waits(call string) <-chan answer {
-	s.eventually("no request waits", func() bool { return s.metric("chronik_http_waiting_requests") == 0 })
+	poll.Until(s.t, bound, "no request waits", func() bool { return s.metric("chronik_http_waiting_requests") == 0 })
 	done := make(chan answer, 1)
 	go func() { done <- s.ask(call, "") }()
-	s.eventually("the request waits", func() bool { return s.metric("chronik_http_waiting_requests") == 1 })
+	poll.Until(s.t, bound, "the request waits", func() bool { return s.metric("chronik_http_waiting_requests") == 1 })
 	return done
 }

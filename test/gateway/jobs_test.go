@@ -12,6 +12,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // oneJob makes the topic t with a job, and takes it for the group g.
@@ -74,9 +75,9 @@ func TestAWorkerThatHasLeftGetsNoJob(t *testing.T) {
 	s := start(t, 1)
 	s.oneJob()
 	conn := s.raw("POST /groups/g/take?topic=t&wait=30s", "Content-Length: 2\r\n\r\n{}")
-	s.eventually("it waits", func() bool { return s.metric("chronik_http_waiting_requests") == 1 })
+	poll.Until(s.t, bound, "it waits", func() bool { return s.metric("chronik_http_waiting_requests") == 1 })
 	s.must(conn.Close())
-	s.eventually("it has ended", func() bool { return s.metric("chronik_http_waiting_requests") == 0 })
+	poll.Until(s.t, bound, "it has ended", func() bool { return s.metric("chronik_http_waiting_requests") == 0 })
 	s.want("POST /topics/t/records", "next", 200)
 	s.want("POST /groups/g/take?topic=t", "", 200, `"value":"next","attempt":1`)
 }
@@ -87,7 +88,7 @@ func TestJobsThatCompactionHasRemovedArePassed(t *testing.T) {
 	s.create("t", 1, "cleanup.policy=compact", "max.compaction.lag.ms=100", "min.cleanable.dirty.ratio=0")
 	s.queue("g")
 	s.want("POST /topics/t/records?input=lines&key=k", "a\nb\nc", 200)
-	s.eventually("it is compacted", func() bool { return len(s.all("t")) == 1 })
+	poll.Until(s.t, bound, "it is compacted", func() bool { return len(s.all("t")) == 1 })
 	s.want("POST /groups/g/accept", receipts(s.gets("POST /groups/g/take?topic=t", "c").Jobs...), 200)
 }
 

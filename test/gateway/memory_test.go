@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func TestATakeWithoutMemoryLocksNoJob(t *testing.T) {
@@ -17,7 +18,7 @@ func TestATakeWithoutMemoryLocksNoJob(t *testing.T) {
 	for range 3 {
 		uploads = append(uploads, s.raw("POST /topics/t/records", "Content-Length: 16777216\r\n\r\n"))
 	}
-	s.eventually("slow uploads have the memory", func() bool { return s.metric("chronik_http_memory_bytes") == 48<<20 })
+	poll.Until(s.t, bound, "slow uploads have the memory", func() bool { return s.metric("chronik_http_memory_bytes") == 48<<20 })
 	if a := s.ask("POST /groups/g/take?topic=t", ""); a.status != 503 {
 		t.Errorf("without memory: %d %.100s", a.status, a.text)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func TestEveryNodeContinuesTheWorkOfTheOthers(t *testing.T) {
@@ -148,11 +149,11 @@ func TestStalledClientsHoldUpNobodyAndLoseTheirMemory(t *testing.T) {
 		{"POST /groups/g/take?topic=t", "\r\n"},
 	} {
 		s.must(s.raw(c.line, c.body).SetReadBuffer(4096))
-		s.eventually("the answer is stuck", func() bool { return s.metric("chronik_http_memory_bytes") > float64((i+1)*9<<20) })
+		poll.Until(s.t, bound, "the answer is stuck", func() bool { return s.metric("chronik_http_memory_bytes") > float64((i+1)*9<<20) })
 	}
 	s.want("POST /topics/t/records", strings.Repeat("y", 100_000), 200)
 	s.want("GET /topics/t/records?from=1", "", 200, "yyy")
-	s.eventually("the connections are cut", func() bool { return s.metric("chronik_http_memory_bytes") == 0 })
+	poll.Until(s.t, bound, "the connections are cut", func() bool { return s.metric("chronik_http_memory_bytes") == 0 })
 }
 
 func TestOnlySoManyRequestsWait(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func zipped(text string) string {
@@ -120,7 +121,7 @@ func TestBadRequestsWriteNothing(t *testing.T) {
 	packed.want("POST /topics/t/records?key=a", whole[:len(whole)-3], 400, "incomplete")
 	packed.want("POST /topics/t/records", zipped(strings.Repeat("x", 17<<20)), 413, "after decompression")
 	s.gets("GET /topics/t/records?from=start")
-	s.eventually("all memory is free", func() bool { return s.metric("chronik_http_memory_bytes") == 0 })
+	poll.Until(s.t, bound, "all memory is free", func() bool { return s.metric("chronik_http_memory_bytes") == 0 })
 }
 
 func TestOneRecordWithoutASchemaKeepsItsWholeRequestOut(t *testing.T) {

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // patience bounds each command and each wait.
@@ -111,15 +113,12 @@ func (r *release) follow(advice string) {
 func (r *release) eventually(script string) {
 	r.Helper()
 	r.Logf("%s until %.110q", time.Now().Format(time.TimeOnly), script)
-	for end := time.Now().Add(patience); ; time.Sleep(3 * time.Second) {
-		out, err := r.run(script)
-		if err == nil {
-			return
+	poll.Every(3*time.Second).For(patience).NoError(r.T, func() error {
+		if out, err := r.run(script); err != nil {
+			return fmt.Errorf("%s\nstill fails: %w\n%s", script, err, out)
 		}
-		if time.Now().After(end) {
-			r.Fatalf("%s\nstill fails: %v\n%s", script, err, out)
-		}
-	}
+		return nil
+	})
 }
 
 // ready waits until all pods are up to date and ready.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/testutil/freeport"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 	"github.com/chronik-go/chronik/test/harness"
 )
 
@@ -59,7 +60,7 @@ func TestAlertsFireForTheirFaults(t *testing.T) {
 	r := start(ctx, t)
 	r.checkMetrics(ctx, t)
 	r.checkDashboard(ctx, t)
-	eventually(t, func() error {
+	poller.NoError(t, func() error {
 		firing, pending, err := r.prom.alerts(ctx)
 		if names := slices.DeleteFunc(slices.Concat(firing, pending), overload); err == nil && len(names) > 0 {
 			err = fmt.Errorf("a healthy cluster has the alerts %v", names)
@@ -88,7 +89,7 @@ func (r *run) try(ctx context.Context, t *testing.T, f fault, lasting []string) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() error {
+	poller.NoError(t, func() error {
 		firing, _, err := r.prom.alerts(ctx)
 		for _, name := range firing {
 			if !overload(name) && !slices.Contains(slices.Concat(f.fires, f.also, lasting), name) {
@@ -108,7 +109,7 @@ func (r *run) try(ctx context.Context, t *testing.T, f fault, lasting []string) 
 			t.Fatal(err)
 		}
 	}
-	eventually(t, func() error {
+	poller.NoError(t, func() error {
 		firing, pending, err := r.prom.alerts(ctx)
 		for _, name := range slices.Concat(firing, pending) {
 			if err == nil && !overload(name) && !slices.Contains(slices.Concat(lasting, f.lasts), name) {
@@ -202,8 +203,8 @@ func (r *run) fill(ctx context.Context, t *testing.T) {
 	if err := r.client.PollFetches(ctx).Err(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() error { return r.commit("orders") })
-	eventually(t, func() error { return r.startQueue(ctx, r.admin.ListStartOffsets) })
+	poller.NoError(t, func() error { return r.commit("orders") })
+	poller.NoError(t, func() error { return r.startQueue(ctx, r.admin.ListStartOffsets) })
 	if _, err := r.admin.ListOffsetsAfterMilli(ctx, 0, "orders"); err != nil {
 		t.Fatal(err)
 	}
@@ -273,7 +274,7 @@ func mount(t *testing.T, dir string) string {
 		t.Fatalf("a disk that can be filled needs root: %v", err)
 	}
 	t.Cleanup(func() {
-		eventually(t, func() error { return syscall.Unmount(dir, 0) }) // the kernel closes the files of a killed process a little later
+		poller.NoError(t, func() error { return syscall.Unmount(dir, 0) }) // the kernel closes the files of a killed process a little later
 	})
 	return dir
 }
@@ -292,7 +293,7 @@ func (r *run) checkMetrics(ctx context.Context, t *testing.T) {
 	if out, err := check.CombinedOutput(); err != nil || len(out) > 0 {
 		t.Errorf("promtool check metrics: %v\n%s", err, out)
 	}
-	eventually(t, func() error {
+	poller.NoError(t, func() error {
 		n, err := r.prom.query(ctx, "count_over_time(up[1m]) > 5 and up == 1")
 		if err == nil && n < len(r.Nodes)+1 {
 			err = fmt.Errorf("Prometheus reads the metrics of %d servers", n)
@@ -307,7 +308,7 @@ func (r *run) checkDashboard(ctx context.Context, t *testing.T) {
 	for _, p := range dashboard(t) {
 		for _, q := range p.Targets {
 			expr := strings.NewReplacer("$job", "chronik", "$__rate_interval", "30s").Replace(q.Expr)
-			eventually(t, func() error {
+			poller.NoError(t, func() error {
 				n, err := r.prom.query(ctx, expr)
 				if err == nil && n == 0 {
 					err = fmt.Errorf("%s finds nothing", expr)
@@ -321,16 +322,4 @@ func (r *run) checkDashboard(ctx context.Context, t *testing.T) {
 	}
 }
 
-// eventually waits until cond returns no error.
-func eventually(t *testing.T, cond func() error) {
-	t.Helper()
-	for end := time.Now().Add(bound); ; time.Sleep(100 * time.Millisecond) {
-		err := cond()
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatal(err)
-		}
-	}
-}
+var poller = poll.Every(100 * time.Millisecond).For(bound)

@@ -1,7 +1,6 @@
 package operator
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 	"github.com/chronik-go/chronik/test/harness"
 )
 
@@ -29,13 +29,9 @@ func advised(t *testing.T, replicas string) *cluster {
 // repeat runs commands until their result is good, and returns their output.
 func (c *cluster) repeat(commands string, good func(out string, err error) bool) (out string) {
 	c.t.Helper()
-	within(c.t, func(ctx context.Context) (err error) {
-		for out, err = c.shell(commands); !good(out, err); out, err = c.shell(commands) {
-			select {
-			case <-ctx.Done():
-				return fmt.Errorf("%s: %v\n%s", commands, err, out)
-			case <-time.After(300 * time.Millisecond):
-			}
+	poll.Every(300*time.Millisecond).For(bound).NoError(c.t, func() (err error) {
+		if out, err = c.shell(commands); !good(out, err) {
+			return fmt.Errorf("%s: %v\n%s", commands, err, out)
 		}
 		return nil
 	})

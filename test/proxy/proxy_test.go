@@ -12,6 +12,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/testutil/freeport"
 	"github.com/chronik-go/chronik/internal/testutil/leaktest"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }
@@ -85,16 +86,6 @@ func expect(t *testing.T, c net.Conn, s string) {
 	}
 }
 
-// eventually waits until cond returns true, because the proxy handles what was sent a little later.
-func eventually(t *testing.T, otherwise string, cond func() bool) {
-	t.Helper()
-	for end := time.Now().Add(long); !cond(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal(otherwise)
-		}
-	}
-}
-
 func expectNothing(t *testing.T, c net.Conn) {
 	t.Helper()
 	if got, err := hear(c, 1, short); !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -110,7 +101,7 @@ func TestEachWayIsCutOnItsOwn(t *testing.T) {
 			expect(t, c, "one")
 			n.Set(d.from, d.to, Rule{Stall: true})
 			say(t, c, "two")
-			eventually(t, "nothing counted", func() bool { return n.Counts("a", "b").Stalled > 0 })
+			poll.Until(t, long, "the stall is counted", func() bool { return n.Counts("a", "b").Stalled > 0 })
 			expectNothing(t, c)
 			n.Heal()
 			expect(t, c, "two")
@@ -127,7 +118,7 @@ func TestSwallowedBytesEndTheConnectionLater(t *testing.T) {
 	expect(t, c, "one")
 	n.Set("a", "b", Rule{Swallow: true})
 	say(t, c, "two")
-	eventually(t, "three bytes were to be swallowed", func() bool { return n.Counts("b", "a").Swallowed == 3 })
+	poll.Until(t, long, "three bytes are swallowed", func() bool { return n.Counts("b", "a").Swallowed == 3 })
 	expectNothing(t, c)
 	n.Set("a", "b", Rule{})
 	if got, err := hear(c, 1, long); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/testutil/freeport"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 	"github.com/chronik-go/chronik/test/harness"
 )
 
@@ -100,17 +101,15 @@ func (c *cluster) bounded() context.Context {
 // until repeats try until it returns nil.
 func (c *cluster) until(try func() error) {
 	c.t.Helper()
-	ctx := c.bounded()
-	told := time.Now()
-	for err := try(); err != nil; err = try() {
-		if time.Since(told) > bound/10 {
+	logged := time.Now()
+	c.must(poll.Every(300*time.Millisecond).Retry(c.bounded(), func() error {
+		err := try()
+		if err != nil && time.Since(logged) > bound/10 {
 			c.t.Logf("still waiting: %v", err)
-			told = time.Now()
+			logged = time.Now()
 		}
-		if !pause(ctx, 300*time.Millisecond) {
-			c.t.Fatal(err)
-		}
-	}
+		return err
+	}))
 }
 
 // pause waits, and reports whether ctx goes on.

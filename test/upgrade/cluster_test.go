@@ -20,6 +20,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/testutil/freeport"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 	"github.com/chronik-go/chronik/test/harness"
 )
 
@@ -145,17 +146,7 @@ func (c *cluster) within(what string, f func(context.Context) error) {
 func (c *cluster) eventually(what string, f func(context.Context) error) {
 	c.t.Helper()
 	c.within(what, func(ctx context.Context) error {
-		for {
-			err := f(ctx)
-			if err == nil {
-				return nil
-			}
-			select {
-			case <-ctx.Done():
-				return err
-			case <-time.After(100 * time.Millisecond): // between two tries
-			}
-		}
+		return poll.Every(100*time.Millisecond).Retry(ctx, func() error { return f(ctx) })
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/auth/certs/certstest"
 	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 const bound = time.Minute // the limit of every wait
@@ -100,16 +101,6 @@ func (n *peerNode) call(id int32, to *peerNode) error {
 	return err
 }
 
-func until(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	for end := time.Now().Add(bound); !cond(); {
-		if time.Now().After(end) {
-			t.Fatalf("not within %s: %s", bound, what)
-		}
-		<-time.After(time.Millisecond)
-	}
-}
-
 func TestOnlyNodesReachThePeerPort(t *testing.T) {
 	ca, foreign := certstest.New(t, "ca"), certstest.New(t, "foreign")
 	server := startPeer(t, 2, ca.Dir(2), false)
@@ -149,7 +140,7 @@ func TestOnlyNodesReachThePeerPort(t *testing.T) {
 		if _, err := n.client.Hello(t.Context(), server.server.Addr().String()); err == nil {
 			t.Errorf("%s certificate is answered a Hello", name)
 		}
-		until(t, name+" is named", func() bool { return strings.Contains(server.reasons(), c.reason) })
+		poll.Until(t, bound, name+" is named", func() bool { return strings.Contains(server.reasons(), c.reason) })
 	}
 
 	// The caller does not speak to a node that has taken over another's address.
@@ -209,7 +200,7 @@ func TestAuthorityIsReplacedWithoutAnOutage(t *testing.T) {
 				t.Fatal(err)
 			}
 			n.secure.Renew(t.Context())
-			until(t, "the nodes can talk", func() bool { return a.call(2, b) == nil && b.call(1, a) == nil })
+			poll.Until(t, bound, "the nodes can talk", func() bool { return a.call(2, b) == nil && b.call(1, a) == nil })
 		}
 	}
 	reload(before, before, after)

@@ -26,6 +26,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/tokens"
 	"github.com/chronik-go/chronik/internal/auth/tokens/tokenstest"
 	"github.com/chronik-go/chronik/internal/testutil/leaktest"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }
@@ -212,15 +213,6 @@ func running(t *testing.T, cfg tokens.Config) *tokens.Verifier {
 	return v
 }
 
-func until(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !cond(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within a minute: %s", what)
-		}
-	}
-}
-
 // A node starts without its provider. It goes on with the keys that it has when the provider's
 // answers are of no use.
 func TestProviderMayFail(t *testing.T) {
@@ -230,14 +222,14 @@ func TestProviderMayFail(t *testing.T) {
 	cfg := p.Config()
 	cfg.Refresh = 5 * time.Millisecond
 	v := running(t, cfg)
-	until(t, "it tries again", func() bool { return p.Asked.Load() > 3 })
+	poll.Until(t, time.Minute, "it tries again", func() bool { return p.Asked.Load() > 3 })
 	if _, _, err := v.Check(t.Context(), token, now); !errors.Is(err, tokens.ErrToken) ||
 		!strings.Contains(err.Error(), "the keys could not be loaded: "+cfg.URL+": the response is 502 Bad Gateway") {
 		t.Errorf("%v", err)
 	}
 	accepted := func() bool { _, _, err := v.Check(t.Context(), token, now); return err == nil }
 	p.Answer(nil)
-	until(t, "the provider is back", accepted)
+	poll.Until(t, time.Minute, "the provider is back", accepted)
 	for what, answer := range map[string]http.HandlerFunc{
 		"an error":         func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) },
 		"a page":           func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>") },
@@ -250,7 +242,7 @@ func TestProviderMayFail(t *testing.T) {
 	} {
 		p.Answer(answer)
 		before := p.Asked.Load()
-		until(t, what, func() bool { return p.Asked.Load() > before+2 })
+		poll.Until(t, time.Minute, what, func() bool { return p.Asked.Load() > before+2 })
 		if !accepted() {
 			t.Errorf("the provider answers with %s, and the node has lost its keys", what)
 		}
@@ -303,7 +295,7 @@ func TestOnlyTheProviderIsBelieved(t *testing.T) {
 	cfg := p.Config()
 	cfg.Roots = nil // those of the machine do not know it
 	v := running(t, cfg)
-	until(t, "the certificate is refused", func() bool {
+	poll.Until(t, time.Minute, "the certificate is refused", func() bool {
 		_, _, err := v.Check(t.Context(), p.Token(tokenstest.Claims("alice", now, time.Hour)), now)
 		return err != nil && strings.Contains(err.Error(), "failed to verify certificate")
 	})

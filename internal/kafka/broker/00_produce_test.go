@@ -23,6 +23,7 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func firstProduced(r *kmsg.ProduceResponse) *kmsg.ProduceResponseTopicPartition {
@@ -156,7 +157,7 @@ func TestProducesPipelineAndAnswerInOrder(t *testing.T) {
 	meta := kmsg.NewPtrMetadataRequest()
 	m := c.send(9, meta)
 	// Both are enqueued before either is committed.
-	until(t, "both batches enqueued", func() bool { d.mu.Lock(); defer d.mu.Unlock(); return len(d.held) == 2 })
+	poll.Until(t, time.Minute, "both batches enqueued", func() bool { d.mu.Lock(); defer d.mu.Unlock(); return len(d.held) == 2 })
 	d.release()
 	if p := firstProduced(recv[*kmsg.ProduceResponse](c, a, slow)); p.BaseOffset != 0 {
 		t.Fatalf("%+v", p)
@@ -231,7 +232,7 @@ func TestFollowerForwardsBatchesUntilTheLeaderChangeIsOld(t *testing.T) {
 	if p.ErrorCode != 0 || p.BaseOffset != 0 {
 		t.Fatalf("through the proxy: %+v", p)
 	}
-	until(t, "the client is told who leads", func() bool {
+	poll.Until(t, time.Minute, "the client is told who leads", func() bool {
 		resp := ask[*kmsg.ProduceResponse](c, 11, produceReq(topic, 0, batch(t, "a", 2), -1))
 		p := firstProduced(resp)
 		if p.ErrorCode == 0 {
@@ -292,11 +293,11 @@ func TestProxyFirstFailureFailsWhatFollows(t *testing.T) {
 	e := c.send(11, two)
 	g := c.send(11, three)
 	d := f.part("t", 1)
-	until(t, "the leader's own batch is enqueued", func() bool { local.mu.Lock(); defer local.mu.Unlock(); return len(local.held) == 1 })
+	poll.Until(t, time.Minute, "the leader's own batch is enqueued", func() bool { local.mu.Lock(); defer local.mu.Unlock(); return len(local.held) == 1 })
 	// The later requests are read before the first answer is sent.
 	last := kmsg.NewPtrApiVersionsRequest()
 	h := c.send(0, last)
-	until(t, "all are read", func() bool { return f.nodes[1].counter(t, "chronik_server_requests_total") == 5 })
+	poll.Until(t, time.Minute, "all are read", func() bool { return f.nodes[1].counter(t, "chronik_server_requests_total") == 5 })
 	local.release()
 	if p := firstProduced(recv[*kmsg.ProduceResponse](c, a, first)); p.ErrorCode != 0 {
 		t.Fatalf("the local one: %+v", p)
@@ -423,7 +424,7 @@ func TestProduceIsAnsweredBeforeTheClientGivesUp(t *testing.T) {
 	req.Topics[0].Partitions = append(req.Topics[0].Partitions, other)
 	c := f.nodes[1].dial(t)
 	id := c.send(9, req)
-	until(t, "the batch waits", func() bool { stuck.mu.Lock(); defer stuck.mu.Unlock(); return len(stuck.held) == 1 })
+	poll.Until(t, time.Minute, "the batch waits", func() bool { stuck.mu.Lock(); defer stuck.mu.Unlock(); return len(stuck.held) == 1 })
 	clk.Advance(27 * time.Second)
 	got := recv[*kmsg.ProduceResponse](c, id, req).Topics[0].Partitions
 	if got[0].ErrorCode != 0 || got[1].ErrorCode != 7 {

@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func metadataReq(allow bool, names ...string) *kmsg.MetadataRequest {
@@ -162,7 +163,7 @@ func TestMetadataAutoCreationWaitsForLeaders(t *testing.T) {
 	c = f.nodes[1].dial(t)
 	req := metadataReq(true, "y")
 	corr := c.send(9, req)
-	until(t, "created", func() bool { return f.part("y", 1) != nil })
+	poll.Until(t, time.Minute, "created", func() bool { return f.part("y", 1) != nil })
 	f.lead(f.part("y", 0), 1, 2)
 	f.lead(f.part("y", 1), 1, 2)
 	for _, p := range recv[*kmsg.MetadataResponse](c, corr, req).Topics[0].Partitions {

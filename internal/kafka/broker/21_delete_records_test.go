@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func deleteRecords(topic string, parts ...[2]int64) kmsg.DeleteRecordsRequestTopic {
@@ -140,7 +141,7 @@ func TestDeleteRecordsWaitIsBounded(t *testing.T) {
 	req.Topics = append(req.Topics, deleteRecords("a", [2]int64{0, 9}, [2]int64{1, 9}, [2]int64{2, 9}))
 	answered := make(chan *kmsg.DeleteRecordsResponse, 1)
 	go func() { defer close(answered); answered <- callAdmin[*kmsg.DeleteRecordsResponse](t, b, 2, req) }()
-	until(t, "the last answer that comes is taken, and its error counted", func() bool {
+	poll.Until(t, time.Minute, "the last answer that comes is taken, and its error counted", func() bool {
 		all, err := reg.Gather()
 		if err != nil {
 			t.Fatal(err)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"log/slog"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
 	"github.com/chronik-go/chronik/internal/kafka/server"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // frozen is a node that stands still with the requests of one connection in its socket. After
@@ -66,7 +68,7 @@ func abandon(t *testing.T, b *Broker, version int16, req kmsg.Request) (resume f
 	c.send(version, req)
 	c.send(0, kmsg.NewPtrApiVersionsRequest())
 	c.nc.Close()
-	until(t, "the end has arrived", (<-h.connected).Socket.ClosedByClient)
+	poll.Until(t, time.Minute, "the end has arrived", (<-h.connected).Socket.ClosedByClient)
 	return func() {
 		close(h.resume)
 		<-h.finished
@@ -93,7 +95,7 @@ func TestACommitOfAClosedConnectionIsNotForwarded(t *testing.T) {
 	}
 	resume := abandon(t, f.nodes[1].b, 8, commit(5))
 	second := f.nodes[2].dial(t, "one")
-	until(t, "committed", func() bool {
+	poll.Until(t, time.Minute, "committed", func() bool {
 		r := ask[*kmsg.OffsetCommitResponse](second, 8, commit(9))
 		return r.Topics[0].Partitions[0].ErrorCode == 0
 	})
@@ -147,9 +149,9 @@ func TestRecordsBehindADroppedAdminRequestAreWritten(t *testing.T) {
 		c.send(9, produceReq(topic, 0, batch(t, "a", 1), 0))
 	}
 	c.nc.Close()
-	until(t, "the end has arrived", (<-h.connected).Socket.ClosedByClient)
+	poll.Until(t, time.Minute, "the end has arrived", (<-h.connected).Socket.ClosedByClient)
 	close(h.resume)
-	until(t, "written", func() bool { return f.part("t", 0).written() == 200 })
+	poll.Until(t, time.Minute, "written", func() bool { return f.part("t", 0).written() == 200 })
 	if err := srv.Shutdown(t.Context()); err != nil {
 		t.Error(err)
 	}

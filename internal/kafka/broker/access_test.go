@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -20,6 +21,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // allow adds an ACL for a user on all resources of a type that begin with a prefix.
@@ -106,7 +108,7 @@ func TestAWaitingFetchLosesItsPermission(t *testing.T) {
 	req := fetchReq(topic, 60_000, 0)
 	corr := c.send(11, req)
 	p := f.part("t", 0)
-	until(t, "the fetch waits", func() bool {
+	poll.Until(t, time.Minute, "the fetch waits", func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		return len(p.polls) > 0
@@ -199,7 +201,7 @@ func TestRealClientWithFewPermissions(t *testing.T) {
 		t.Errorf("without permission: %v", err)
 	}
 	f.allow("app", auth.Write, auth.Topic, "orders")
-	until(t, "the client may produce", func() bool { return produce() == nil })
+	poll.Until(t, time.Minute, "the client may produce", func() bool { return produce() == nil })
 }
 
 func BenchmarkPermissionOfAConnection(b *testing.B) {
@@ -262,7 +264,7 @@ func TestRefusalsAndGrantsAreLogged(t *testing.T) {
 			`operation=Login resource=Listener name=sasl reason="SCRAM-SHA-256: invalid credentials"`,
 		`level=WARN msg="a login was refused" principal="" host=127.0.0.1 operation=Login resource=Listener name=sasl reason="the client wants the mechanism`,
 	} {
-		until(t, want, func() bool { return strings.Contains(log.String(), want) })
+		poll.Until(t, time.Minute, want, func() bool { return strings.Contains(log.String(), want) })
 	}
 	if strings.Contains(log.String(), "guess") {
 		t.Error("a password is in the log")

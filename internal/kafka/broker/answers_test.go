@@ -5,8 +5,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // The memory that one OffsetFetch can take is bounded. All offsets of a group are counted before
@@ -26,7 +29,7 @@ func TestOffsetFetchIsBounded(t *testing.T) {
 			p.Partition, p.Offset, p.Metadata = 0, int64(i), &long
 			req.Topics = append(req.Topics, kmsg.OffsetCommitRequestTopic{Topic: name, Partitions: []kmsg.OffsetCommitRequestTopicPartition{p}})
 		}
-		until(t, "committed", func() bool { // the coordinator may have to load the group first
+		poll.Until(t, time.Minute, "committed", func() bool { // the coordinator may have to load the group first
 			r := ask[*kmsg.OffsetCommitResponse](c, 8, req)
 			return r.Topics[0].Partitions[0].ErrorCode == 0
 		})
@@ -67,7 +70,8 @@ func TestOffsetFetchIsBounded(t *testing.T) {
 	if r := ask[*kmsg.OffsetFetchResponse](c, 8, all); len(r.Groups[0].Topics) != 40 {
 		t.Errorf("%d topics", len(r.Groups[0].Topics))
 	}
-	until(t, "all bytes are given back", func() bool { return b.env.Answers.InUse() == 0 }) // when the answer has been sent, which may be after it was read
+	// The bytes are released when the answer has been sent, which may be after it was read.
+	poll.Until(t, time.Minute, "all bytes are given back", func() bool { return b.env.Answers.InUse() == 0 })
 }
 
 // A group that is named a thousand times is described once, so that the answer does not grow.
@@ -105,5 +109,5 @@ func TestDescribeConfigsIsBounded(t *testing.T) {
 	if r := ask[*kmsg.DescribeConfigsResponse](f.nodes[1].dial(t), 4, of(3)); len(r.Resources) != 3 || len(r.Resources[2].Configs) < 50 {
 		t.Errorf("%+v", r)
 	}
-	until(t, "all bytes are given back", func() bool { return f.nodes[1].b.env.Answers.InUse() == 0 })
+	poll.Until(t, time.Minute, "all bytes are given back", func() bool { return f.nodes[1].b.env.Answers.InUse() == 0 })
 }

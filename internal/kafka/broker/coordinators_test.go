@@ -2,6 +2,7 @@ package broker
 
 import (
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // Behind one address a node asks the others for what they coordinate. A node that is down
@@ -31,7 +33,9 @@ func TestListsOfAllCoordinatorsAreCompleteOrAnError(t *testing.T) {
 	f.topic(group.Topic, 1, 2)
 	f.topic(txn.Topic, 1, 2)
 	c := f.nodes[1].dial(t, "one")
-	until(t, "the groups are loaded", func() bool { return ask[*kmsg.ListGroupsResponse](c, 0, kmsg.NewPtrListGroupsRequest()).ErrorCode == 0 })
+	poll.Until(t, time.Minute, "the groups are loaded", func() bool {
+		return ask[*kmsg.ListGroupsResponse](c, 0, kmsg.NewPtrListGroupsRequest()).ErrorCode == 0
+	})
 	for dead, want := range map[int32]bool{3: true, 2: false} {
 		f.edit(func() { clear(f.dead); f.dead[dead] = true })
 		if got := ask[*kmsg.ListGroupsResponse](c, 0, kmsg.NewPtrListGroupsRequest()).ErrorCode; (got == 0) != want {
@@ -56,7 +60,7 @@ func TestAListByOutdatedKnowledgeIsCompleteOrAnError(t *testing.T) {
 		commit.Group, commit.Generation = "g", -1
 		commit.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "t", Partitions: make([]kmsg.OffsetCommitRequestTopicPartition, 1)}}
 		direct := f.nodes[3].dial(t)
-		until(t, "the group exists", func() bool {
+		poll.Until(t, time.Minute, "the group exists", func() bool {
 			return ask[*kmsg.OffsetCommitResponse](direct, 8, commit).Topics[0].Partitions[0].ErrorCode == 0
 		})
 		switch outdated {

@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // A node that is cut off does not hear of changes. After Config.PermissionAge it serves nobody
@@ -49,14 +50,14 @@ func TestACutOffNodeGivesNothingAway(t *testing.T) {
 	req := fetchReq(topic, 60_000, 0)
 	corr := waiting.send(11, req)
 	p := f.part("t", 0)
-	until(t, "the fetch waits", func() bool {
+	poll.Until(t, time.Minute, "the fetch waits", func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		return len(p.polls) > 0
 	})
 
 	cut.Store(true)
-	until(t, "the node closes connections", func() bool { return !served() })
+	poll.Until(t, time.Minute, "the node closes connections", func() bool { return !served() })
 	writer := f.nodes[2].dial(t)
 	if resp := ask[*kmsg.ProduceResponse](writer, 9, produceReq(topic, 0, batch(t, "secret", 1), 1)); resp.Topics[0].Partitions[0].ErrorCode != 0 {
 		t.Fatalf("%+v", resp)
@@ -77,7 +78,7 @@ func TestACutOffNodeGivesNothingAway(t *testing.T) {
 	}
 	f.set(config.AuthorizerMode, config.AuthorizerEnforce)
 	cut.Store(false)
-	until(t, "the node serves again", served)
+	poll.Until(t, time.Minute, "the node serves again", served)
 }
 
 // skippingClock is the system's clock, whose reading can be moved forward.

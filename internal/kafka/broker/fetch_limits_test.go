@@ -18,6 +18,7 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // fillPart writes batches with so many bytes of payload to a partition.
@@ -76,7 +77,7 @@ func TestFetchedBytesAreTheLogsAtEveryVersionAndSize(t *testing.T) {
 			}
 		}
 	}
-	until(t, "all buffers are given back", func() bool { return f.nodes[1].b.fetchHeld.InUse() == 0 })
+	poll.Until(t, time.Minute, "all buffers are given back", func() bool { return f.nodes[1].b.fetchHeld.InUse() == 0 })
 }
 
 func TestFetchMaxBytes(t *testing.T) {
@@ -147,19 +148,19 @@ func TestFetchHoldsBoundedMemory(t *testing.T) {
 	if all > request.MinFetchBytes || all == 0 {
 		t.Errorf("%d bytes with nearly all held by others", all)
 	}
-	until(t, "given back", func() bool { return n.b.fetchHeld.InUse() == 12<<20-request.MinFetchBytes })
+	poll.Until(t, time.Minute, "given back", func() bool { return n.b.fetchHeld.InUse() == 12<<20-request.MinFetchBytes })
 	// Others hold all memory: the fetch waits until some is released.
 	n.b.fetchHeld.Add(request.MinFetchBytes)
 	req := fetchReq(topic, 0, 0)
 	corr := c.send(12, req)
-	until(t, "it waits", func() bool {
+	poll.Until(t, time.Minute, "it waits", func() bool {
 		return n.b.fetchHeld.Waiting() == 1
 	})
 	n.b.fetchHeld.Release(12 << 20)
 	if got := sizes(recv[*kmsg.FetchResponse](c, corr, req)); len(got) != 1 || got[0] == 0 {
 		t.Errorf("after the memory was released: %d", got)
 	}
-	until(t, "given back", func() bool { return n.b.fetchHeld.InUse() == 0 })
+	poll.Until(t, time.Minute, "given back", func() bool { return n.b.fetchHeld.InUse() == 0 })
 }
 
 // fetchHolding returns the answer to a fetch of maxBytes, which still holds its memory, and the size
@@ -220,7 +221,7 @@ func TestDecodedRequestsAreBounded(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	refused, clk := make(chan error, 1), b.env.Clock.(*clock.Sim)
 	go func() { _, _, err := begin(ctx, 3, 1, rest); refused <- err }()
-	until(t, "it waits", func() bool {
+	poll.Until(t, time.Minute, "it waits", func() bool {
 		return b.decoded.Waiting() == 1 && clk.Pending() > 0
 	})
 	if at, _ := clk.NextDeadline(); at.Sub(clk.Now()) < 20*time.Second {
@@ -449,7 +450,7 @@ func TestOneAddressFetchReachesOtherNodes(t *testing.T) {
 	if p := ask[*kmsg.FetchResponse](c, 12, fetchReq(topic, 60_000, 0, 0, 0)).Topics[0].Partitions[2]; p.ErrorCode != 6 || p.RecordBatches == nil {
 		t.Errorf("%+v", p)
 	}
-	until(t, "all buffers are given back", func() bool { return f.nodes[1].b.fetchHeld.InUse() == 0 })
+	poll.Until(t, time.Minute, "all buffers are given back", func() bool { return f.nodes[1].b.fetchHeld.InUse() == 0 })
 }
 
 // A long poll for partitions on three nodes ends when any of them has records.
@@ -473,7 +474,7 @@ func TestOneAddressLongPollWakesForAnyNode(t *testing.T) {
 			}
 			return true
 		}
-		until(t, "parked on all nodes", parked)
+		poll.Until(t, time.Minute, "parked on all nodes", parked)
 		fillPart(t, f, topic, part, 1, 10)
 		got := recv[*kmsg.FetchResponse](c, corr, req).Topics[0].Partitions
 		for i, p := range got {
@@ -481,7 +482,7 @@ func TestOneAddressLongPollWakesForAnyNode(t *testing.T) {
 				t.Errorf("records in %d: partition %d: %+v", part, i, p)
 			}
 		}
-		until(t, "nothing stays parked", func() bool {
+		poll.Until(t, time.Minute, "nothing stays parked", func() bool {
 			for i := range int32(3) {
 				d := f.part("t", i)
 				d.mu.Lock()
@@ -504,7 +505,7 @@ func TestDrainEndsLongPolls(t *testing.T) {
 	req := fetchReq(topic, 60_000, 0)
 	corr := c.send(12, req)
 	d := f.part("t", 0)
-	until(t, "parked", func() bool { d.mu.Lock(); defer d.mu.Unlock(); return len(d.polls) == 1 })
+	poll.Until(t, time.Minute, "parked", func() bool { d.mu.Lock(); defer d.mu.Unlock(); return len(d.polls) == 1 })
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if err := f.nodes[1].srv.Shutdown(ctx); err != nil {

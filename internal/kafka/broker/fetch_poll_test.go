@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // pollFleet is a fleet of one node whose clock the test sets, and a client.
@@ -39,7 +40,7 @@ func (f *fleet) polls(name string, i int32) int {
 func (p *pollFleet) waited(version int16, req *kmsg.FetchRequest, name string, i int32) *kmsg.FetchResponse {
 	p.t.Helper()
 	corr := p.c.send(version, req)
-	until(p.t, "the fetch waits", func() bool { return p.polls(name, i) > 0 && p.clk.Pending() > 0 })
+	poll.Until(p.t, time.Minute, "the fetch waits", func() bool { return p.polls(name, i) > 0 && p.clk.Pending() > 0 })
 	p.clk.Advance(time.Duration(req.MaxWaitMillis) * time.Millisecond)
 	return recv[*kmsg.FetchResponse](p.c, corr, req)
 }
@@ -143,7 +144,7 @@ func TestFetchWaitsBesideADeletedTopic(t *testing.T) {
 			t.Errorf("v%d: %+v", v, r.Topics)
 		}
 		corr := p.c.send(v, req)
-		until(t, "it waits", func() bool { return p.polls("t", 0) > 0 })
+		poll.Until(t, time.Minute, "it waits", func() bool { return p.polls("t", 0) > 0 })
 		fillPart(t, p.fleet, topic, 0, 1, 10)
 		if r := recv[*kmsg.FetchResponse](p.c, corr, req); len(r.Topics[0].Partitions[0].RecordBatches) == 0 || r.Topics[1].Partitions[0].ErrorCode != code {
 			t.Errorf("v%d, with records: %+v", v, r.Topics)
@@ -182,7 +183,7 @@ func TestFetchSessionRepeatsErrorsAtAPace(t *testing.T) {
 		s.epoch++
 		corr := p.c.send(17, req)
 		if during != nil {
-			until(t, "it waits", func() bool { return p.polls("t", 0) > 0 && p.clk.Pending() > 0 })
+			poll.Until(t, time.Minute, "it waits", func() bool { return p.polls("t", 0) > 0 && p.clk.Pending() > 0 })
 			during()
 		}
 		return recv[*kmsg.FetchResponse](p.c, corr, req)
@@ -230,7 +231,7 @@ func TestFollowerFetchWaitsForTheOffset(t *testing.T) {
 	c := f.nodes[1].dial(t)
 	req := fetchReq(topic, 60_000, 4)
 	corr := c.send(12, req)
-	until(t, "it waits", func() bool { return f.polls("t", 0) > 0 })
+	poll.Until(t, time.Minute, "it waits", func() bool { return f.polls("t", 0) > 0 })
 	behind(5)
 	if p := firstFetched(t, recv[*kmsg.FetchResponse](c, corr, req)); p.ErrorCode != 0 || fetchedEnd(p.RecordBatches) != 5 {
 		t.Errorf("%+v", p)

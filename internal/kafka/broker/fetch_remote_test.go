@@ -16,6 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata/metadatatest"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // behind is the cluster as a node sees it whose metadata is out of date.
@@ -59,7 +60,7 @@ func TestAForwardedFetchKeepsToTheMemoryThatIsLeft(t *testing.T) {
 	const others = 12<<20 - request.MinFetchBytes
 	n.b.fetchHeld.Add(others + request.MinFetchBytes)
 	corr := c.send(12, req)
-	until(t, "it waits", func() bool { return n.b.fetchHeld.Waiting() == 1 })
+	poll.Until(t, time.Minute, "it waits", func() bool { return n.b.fetchHeld.Waiting() == 1 })
 	if more := n.b.fetchHeld.InUse() - 12<<20; more != 0 {
 		t.Fatalf("a fetch that waits for memory holds %d bytes beyond the limit", more)
 	}
@@ -68,7 +69,7 @@ func TestAForwardedFetchKeepsToTheMemoryThatIsLeft(t *testing.T) {
 	if all := got[0] + got[1] + got[2]; all == 0 || all > request.MinFetchBytes {
 		t.Errorf("%d bytes with nearly all memory held by others", all)
 	}
-	until(t, "given back", func() bool { return n.b.fetchHeld.InUse() == others })
+	poll.Until(t, time.Minute, "given back", func() bool { return n.b.fetchHeld.InUse() == others })
 
 	n.b.fetchHeld.Add(request.MinFetchBytes)
 	n.b.Drain() // ends the wait for memory
@@ -87,7 +88,7 @@ func TestAForwardedFetchDoesNotWaitForTheMemoryThatItHolds(t *testing.T) {
 	c, req := n.dial(t, "one"), fetchReq(topic, 0, 0, 0, 0)
 	answered := func() bool { return n.counter(t, "chronik_broker_fetched_bytes_total") > 0 }
 	corr := c.send(12, req)
-	until(t, "it ends or waits", func() bool { return answered() || n.b.fetchHeld.Waiting() > 0 })
+	poll.Until(t, time.Minute, "it ends or waits", func() bool { return answered() || n.b.fetchHeld.Waiting() > 0 })
 	if !answered() {
 		t.Fatal("the fetch has its records, and waits for memory")
 	}
@@ -133,14 +134,14 @@ func TestAForwardedFetchKeepsToTheMemoryThatIsLeftWhenItsAnswerComes(t *testing.
 		c, req := n.dial(t, "one"), fetchReq(topic, 0, 0, 0, 0)
 		corr := c.send(12, req)
 		if free == 0 {
-			until(t, "it waits for memory", func() bool { return n.b.fetchHeld.Waiting() == 1 })
+			poll.Until(t, time.Minute, "it waits for memory", func() bool { return n.b.fetchHeld.Waiting() == 1 })
 			n.b.Drain()
 		}
 		got := sizes(recv[*kmsg.FetchResponse](c, corr, req))
 		if batches := (got[0] + got[1] + got[2]) / batch; batches != want {
 			t.Errorf("with %d bytes free: %d batches, want %d", free, batches, want)
 		}
-		until(t, "given back", func() bool { return n.b.fetchHeld.InUse() == others })
+		poll.Until(t, time.Minute, "given back", func() bool { return n.b.fetchHeld.InUse() == others })
 	}
 }
 
@@ -159,22 +160,22 @@ func TestAForwardedFetchDoesNotHoldScarceMemoryForALateNode(t *testing.T) {
 	defer late.Release(limit)
 	c, req := n.dial(t, "one"), fetchReq(topic, 0, 0, 0, 0)
 	corr := c.send(12, req)
-	until(t, "node 3 waits for memory", func() bool { return late.Waiting() == 1 })
-	until(t, "the records of node 2 are held", func() bool { return held.InUse() > 0 })
+	poll.Until(t, time.Minute, "node 3 waits for memory", func() bool { return late.Waiting() == 1 })
+	poll.Until(t, time.Minute, "the records of node 2 are held", func() bool { return held.InUse() > 0 })
 	held.Add(limit - request.MinFetchBytes)
 	other, local := n.dial(t, "one"), fetchReq(topic, 0, 0)
 	otherCorr := other.send(12, local)
-	until(t, "a local fetch waits for memory", func() bool { return held.Waiting() == 1 })
+	poll.Until(t, time.Minute, "a local fetch waits for memory", func() bool { return held.Waiting() == 1 })
 
 	n.b.env.Clock.(*clock.Sim).Advance(time.Second)
-	until(t, "the local fetch gets memory", func() bool { return held.Waiting() == 0 })
+	poll.Until(t, time.Minute, "the local fetch gets memory", func() bool { return held.Waiting() == 0 })
 	if got := sizes(recv[*kmsg.FetchResponse](c, corr, req)); got[1] == 0 {
 		t.Errorf("bytes of the partitions: %d", got)
 	}
 	if got := sizes(recv[*kmsg.FetchResponse](other, otherCorr, local)); got[0] == 0 {
 		t.Error("the local fetch has no records")
 	}
-	until(t, "given back", func() bool { return held.InUse() == limit-request.MinFetchBytes })
+	poll.Until(t, time.Minute, "given back", func() bool { return held.InUse() == limit-request.MinFetchBytes })
 }
 
 // slow holds back the calls to one node until open is closed.
@@ -223,21 +224,21 @@ func TestScarceMemoryGoesToTheFirstPartitionWithRecords(t *testing.T) {
 			req.Topics[0].Partitions = req.Topics[0].Partitions[1:]
 			slices.Reverse(req.Topics[0].Partitions) // those of the nodes 3 and 2
 			corr := c.send(12, req)
-			until(t, "the records of node 2 are held", func() bool {
+			poll.Until(t, time.Minute, "the records of node 2 are held", func() bool {
 				used := held.InUse()
 				return others < used && used < limit
 			})
 			if tc.late {
 				go held.Acquire(t.Context(), limit, time.Hour, nil)
-				until(t, "another claim waits", func() bool { return held.Waiting() == 1 })
+				poll.Until(t, time.Minute, "another claim waits", func() bool { return held.Waiting() == 1 })
 				n.b.env.Clock.(*clock.Sim).Advance(latePeer)
-				until(t, "the records are given up", func() bool { return held.InUse() == others })
+				poll.Until(t, time.Minute, "the records are given up", func() bool { return held.InUse() == others })
 			}
 			close(open)
 			if got := sizes(recv[*kmsg.FetchResponse](c, corr, req)); got[want] == 0 {
 				t.Errorf("bytes of the partitions: %d", got)
 			}
-			until(t, "given back", func() bool { return held.InUse() == others })
+			poll.Until(t, time.Minute, "given back", func() bool { return held.InUse() == others })
 		})
 	}
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // answering answers the forwarded requests of one API in the place of the other nodes.
@@ -138,7 +139,7 @@ func TestLargeAnswersOfOtherNodesCount(t *testing.T) {
 			resp, err = apis[c.req.Key()].handle(n.b, t.Context(), rc, c.req)
 			done <- err
 		}()
-		until(t, "waits or is answered", func() bool { return n.b.env.Answers.Waiting()+len(done) > 0 })
+		poll.Until(t, time.Minute, "waits or is answered", func() bool { return n.b.env.Answers.Waiting()+len(done) > 0 })
 		if kept := liveHeap() - before; kept > size/2 {
 			t.Errorf("%s keeps %d bytes while there is no memory", name, kept)
 		}
@@ -186,7 +187,7 @@ func TestTwoNodesDoNotWaitForEachOthersMemory(t *testing.T) {
 			topic.Partitions = append(topic.Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: i, Metadata: kmsg.StringPtr(strings.Repeat("m", 4000))})
 		}
 		commit := &kmsg.OffsetCommitRequest{Group: name, Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{topic}}
-		until(t, "committed", func() bool {
+		poll.Until(t, time.Minute, "committed", func() bool {
 			return ask[*kmsg.OffsetCommitResponse](c, 8, commit).Topics[0].Partitions[0].ErrorCode == 0
 		})
 		groups = append(groups, kmsg.OffsetFetchRequestGroup{Group: name, MemberEpoch: -1})
@@ -236,7 +237,7 @@ func TestAnAnswerThatIsTooLargeToForwardIsLogged(t *testing.T) {
 	findCoordinator(c, 4, id)
 	commit := &kmsg.OffsetCommitRequest{Group: id, Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{{Topic: "t",
 		Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Metadata: kmsg.StringPtr(strings.Repeat("m", 4000))}}}}}
-	until(t, "committed", func() bool {
+	poll.Until(t, time.Minute, "committed", func() bool {
 		return ask[*kmsg.OffsetCommitResponse](c, 8, commit).Topics[0].Partitions[0].ErrorCode == 0
 	})
 	var log bytes.Buffer
@@ -286,7 +287,7 @@ func TestForwardedLongPollsLeaveRoomForOtherCalls(t *testing.T) {
 				answered.Add(1)
 			})
 		}
-		until(t, "all poll or are answered", func() bool { return polls.Load()+answered.Load() >= times })
+		poll.Until(t, time.Minute, "all poll or are answered", func() bool { return polls.Load()+answered.Load() >= times })
 		return polls.Load()
 	}
 	if got := fetch(fetches); got >= fetches {

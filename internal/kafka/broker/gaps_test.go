@@ -3,6 +3,7 @@ package broker
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // A producer's first batch fails, and a quota keeps the second one in the socket for a long time.
@@ -30,7 +32,7 @@ func TestABatchThatWasLongInTheSocketOvertakesNoFailedOne(t *testing.T) {
 	if p := firstProduced(recv[*kmsg.ProduceResponse](c, a, one)); p.ErrorCode != 56 {
 		t.Fatalf("first batch: error %d", p.ErrorCode)
 	}
-	until(t, "the connection is held", func() bool { return clk.Pending() > 0 })
+	poll.Until(t, time.Minute, "the connection is held", func() bool { return clk.Pending() > 0 })
 	at, _ := clk.NextDeadline()
 	clk.RunUntil(at)
 	if p := firstProduced(recv[*kmsg.ProduceResponse](c, b, two)); p.ErrorCode != 6 {
@@ -55,7 +57,7 @@ func TestAForgottenProducerGoesOnUnderAQuota(t *testing.T) {
 	}
 	c := f.nodes[1].dial(t)
 	release := func() {
-		until(t, "the connection is held", func() bool { return clk.Pending() > 0 })
+		poll.Until(t, time.Minute, "the connection is held", func() bool { return clk.Pending() > 0 })
 		at, _ := clk.NextDeadline()
 		clk.RunUntil(at)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // A session outlasts its connection, and only the number of its partitions is bounded.
@@ -37,7 +38,7 @@ func TestFetchSessionsKeepNoOverlongNames(t *testing.T) {
 			t.Errorf("incremental %v: error %d, want %d", incremental, got, want)
 		}
 		s.c.nc.Close()
-		until(t, "closed", func() bool { return n.srv.Connections() == 0 })
+		poll.Until(t, time.Minute, "closed", func() bool { return n.srv.Connections() == 0 })
 		if kept := liveHeap() - before; kept > topics*wire.MaxString/2 {
 			t.Errorf("incremental %v: %d bytes are kept", incremental, kept)
 		}
@@ -67,7 +68,7 @@ func TestABatchForAHangingNodeDoesNotKeepItsAnsweredRequest(t *testing.T) {
 	}
 	deliver := <-hanging
 	c.nc.Close()
-	until(t, "closed", func() bool { return n.srv.Connections() == 0 })
+	poll.Until(t, time.Minute, "closed", func() bool { return n.srv.Connections() == 0 })
 	if kept := liveHeap() - before; kept > size/2 {
 		t.Errorf("%d bytes are kept", kept)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // governed returns a fleet that enforces ACLs, and a function that logs a user in at node 1. The
@@ -114,7 +115,7 @@ func TestAWaitingFetchOfADeletedUserGetsNothing(t *testing.T) {
 				corr := c.send(11, req)
 				go func() { answers <- recv[*kmsg.FetchResponse](c, corr, req) }()
 			}
-			until(t, "the fetch waits", func() bool {
+			poll.Until(t, time.Minute, "the fetch waits", func() bool {
 				p.mu.Lock()
 				defer p.mu.Unlock()
 				return len(p.polls) > 0
@@ -161,7 +162,7 @@ func TestNewConnectionsDoNotEscapeTheProduceQuota(t *testing.T) {
 		c, req := f.nodes[1].dial(t), produceReq(topic, 0, records, 1)
 		req.TimeoutMillis = 30_000
 		corr := c.send(9, req)
-		until(t, "the request waits", func() bool { return clk.Pending() > 0 })
+		poll.Until(t, time.Minute, "the request waits", func() bool { return clk.Pending() > 0 })
 		at, _ := clk.NextDeadline()
 		if wait, told := at.Sub(clk.Now()), time.Duration(resp.ThrottleMillis)*time.Millisecond; (wait - told).Abs() > time.Millisecond {
 			t.Errorf("a new connection waits for %s, and the one before was told %s", wait, told)

@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // forwardingToGroups returns a node that forwards all requests of groups.
@@ -78,7 +79,7 @@ func TestFewForwardedAssignmentsWaitForMemory(t *testing.T) {
 			ended <- err
 		})
 	}
-	until(t, "all wait or have ended", func() bool { return n.b.env.Answers.Waiting()+len(ended) == requests })
+	poll.Until(t, time.Minute, "all wait or have ended", func() bool { return n.b.env.Answers.Waiting()+len(ended) == requests })
 	if waiting := n.b.env.Answers.Waiting(); waiting != 2 {
 		t.Errorf("%d answers wait", waiting)
 	}

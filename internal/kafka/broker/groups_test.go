@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // fleetLog is a partition of the fleet, as the log of a coordinator.
@@ -174,7 +175,7 @@ func joinReq(id, member string, v int16) *kmsg.JoinGroupRequest {
 func joined(c *client, id string) (member string, generation int32) {
 	c.t.Helper()
 	var r *kmsg.JoinGroupResponse
-	until(c.t, "joined", func() bool {
+	poll.Until(c.t, time.Minute, "joined", func() bool {
 		r = ask[*kmsg.JoinGroupResponse](c, 3, joinReq(id, "", 3))
 		return r.ErrorCode != 14
 	})
@@ -202,7 +203,7 @@ func eachWay(t *testing.T, f func(t *testing.T, fl *fleet, c *client, id string)
 			if way != "direct" {
 				c = fl.nodes[2].dial(t, "one")
 			}
-			until(t, "groups are loaded", func() bool {
+			poll.Until(t, time.Minute, "groups are loaded", func() bool {
 				req := kmsg.NewPtrListGroupsRequest()
 				return ask[*kmsg.ListGroupsResponse](c, 0, req).ErrorCode == 0
 			})
@@ -556,7 +557,7 @@ func TestDrainEndsParkedJoins(t *testing.T) {
 	joined(c, id)
 	req := joinReq(id, "", 3) // the other member does not come, so that this one waits
 	corr := c.send(3, req)
-	until(t, "a rebalance", func() bool {
+	poll.Until(t, time.Minute, "a rebalance", func() bool {
 		describe := kmsg.NewPtrDescribeGroupsRequest()
 		describe.Groups = []string{id}
 		return ask[*kmsg.DescribeGroupsResponse](fl.nodes[1].dial(t), 0, describe).Groups[0].State == "PreparingRebalance"

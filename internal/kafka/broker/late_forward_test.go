@@ -4,12 +4,14 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // stalledLink holds a call back until the caller has given it up. The function that it sends to
@@ -53,7 +55,7 @@ func TestAForwardedCommitThatWasGivenUpIsNotCarriedOut(t *testing.T) {
 	if code := r.Topics[0].Partitions[0].ErrorCode; code != kerr.NotCoordinator.Code {
 		t.Fatalf("the first commit is answered with %d", code)
 	}
-	until(t, "committed", func() bool {
+	poll.Until(t, time.Minute, "committed", func() bool {
 		r := ask[*kmsg.OffsetCommitResponse](second, 8, commit(9))
 		return r.Topics[0].Partitions[0].ErrorCode == 0
 	})

@@ -2,12 +2,14 @@ package broker
 
 import (
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/cluster/metadata/metadatatest"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // A topic was deleted and created again, and a consumer of the new one has committed. The group's
@@ -31,7 +33,7 @@ func TestACoordinatorWithOldMetadataTakesNoCommitForADeletedTopic(t *testing.T) 
 		old := f.nodes[1].Image()
 		f.editImage(func(img *metadata.Image) { metadatatest.Delete(img, "t") })
 		second := f.topic("t", 1)
-		until(t, "committed", func() bool { return commit(second.ID, 7) == 0 })
+		poll.Until(t, time.Minute, "committed", func() bool { return commit(second.ID, 7) == 0 })
 
 		f.nodes[1].keep(old)
 		code := commit(first.ID, 1000)

@@ -18,6 +18,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // waitingLog is an empty log that commits at once, and keeps its barriers waiting.
@@ -160,7 +161,7 @@ func TestWaitingElectionsOfAllPartitionsTakeLittleMemory(t *testing.T) {
 			}
 		})
 	}
-	until(t, "all requests wait", func() bool { return int(handingOver.Load())+b.elections.Waiting() == requests })
+	poll.Until(t, time.Minute, "all requests wait", func() bool { return int(handingOver.Load())+b.elections.Waiting() == requests })
 	if kept := liveHeap() - before; kept > 8<<20 {
 		t.Errorf("%d requests keep %d MiB", requests, kept>>20)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // Any number of clients may ask for a long list of the metadata at once. So the answer counts, and
@@ -66,7 +67,7 @@ func TestListsOfTheMetadataCount(t *testing.T) {
 			resp, err = apis[req.Key()].handle(b, t.Context(), rc, req)
 			done <- err
 		}()
-		until(t, "waits or is answered", func() bool { return b.env.Answers.Waiting()+len(done) > 0 })
+		poll.Until(t, time.Minute, "waits or is answered", func() bool { return b.env.Answers.Waiting()+len(done) > 0 })
 		if kept := liveHeap() - before; kept > 50*items {
 			t.Errorf("%s keeps %d bytes while there is no memory", name, kept)
 		}

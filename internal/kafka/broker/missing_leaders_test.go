@@ -8,6 +8,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // A client that asks for a new topic gets its leaders, even on a node that has not heard of them
@@ -50,7 +51,7 @@ func TestMetadataWaitsForADeadLeadersSuccessor(t *testing.T) {
 	f.edit(func() { f.dead[3] = true })
 	for epoch, next := range []int32{2, 1, 2} {
 		corr := c.send(9, req)
-		until(t, "it waits", func() bool { return !f.nodes[1].b.missing.empty() })
+		poll.Until(t, time.Minute, "it waits", func() bool { return !f.nodes[1].b.missing.empty() })
 		for i := range int32(2) {
 			f.lead(f.part("t", i), next, int32(epoch)+10)
 		}
@@ -78,7 +79,7 @@ func TestMetadataOfALostPartitionIsHeldOnce(t *testing.T) {
 	for i := range 3 {
 		corr := c.send(9, req)
 		if i == 0 {
-			until(t, "it waits", func() bool { return clk.Pending() > 0 && !f.nodes[1].b.missing.empty() })
+			poll.Until(t, time.Minute, "it waits", func() bool { return clk.Pending() > 0 && !f.nodes[1].b.missing.empty() })
 			clk.Advance(successorTimeout)
 		}
 		if p := recv[*kmsg.MetadataResponse](c, corr, req).Topics[0].Partitions[0]; p.ErrorCode != 5 || p.Leader != -1 || p.LeaderEpoch != 3 {

@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // newRackFleet returns three nodes in the racks r1 to r3, and a topic of three partitions that node
@@ -147,7 +148,7 @@ func TestConsumersStayWithTheLeader(t *testing.T) {
 		c, req := f.nodes[1].dial(t), rackReq(topic, "r2", 0)
 		corr := c.send(12, req)
 		if e.during != nil {
-			until(t, "the replica is waited for", func() bool { return f.polls("t", 0) > 0 })
+			poll.Until(t, time.Minute, "the replica is waited for", func() bool { return f.polls("t", 0) > 0 })
 			e.during()
 		}
 		if got := preferred(recv[*kmsg.FetchResponse](c, corr, req)); !slices.Equal(got, []int32{e.want}) {

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -9,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // Clients do not retry after an error that their version of the API does not have: producers lose
@@ -51,7 +53,7 @@ func TestOlderProducersAreNotToldThatACoordinatorLoads(t *testing.T) {
 	for version, want := range map[int16]int16{1: 15, 2: 14} {
 		req, c := txnCommit(), f.nodes[1].dial(t)
 		var code int16
-		until(t, "the coordinator has loaded", func() bool {
+		poll.Until(t, time.Minute, "the coordinator has loaded", func() bool {
 			code = ask[*kmsg.TxnOffsetCommitResponse](c, version, req).Topics[0].Partitions[0].ErrorCode
 			return code != 16
 		})
@@ -71,7 +73,7 @@ func TestProducersBehindOneAddressNoticeThatTheirNodeStops(t *testing.T) {
 	})
 	f.topic("t", 1)
 	findCoordinator(f.nodes[1].dial(t), 0, "g")
-	until(t, "the coordinator has loaded", func() bool {
+	poll.Until(t, time.Minute, "the coordinator has loaded", func() bool {
 		return ask[*kmsg.ListGroupsResponse](f.nodes[1].dial(t), 0, kmsg.NewPtrListGroupsRequest()).ErrorCode == 0
 	})
 	direct, one, req := f.nodes[1].dial(t), f.nodes[1].dial(t, "one"), txnCommit()
@@ -96,7 +98,7 @@ func TestLaterProducersBehindOneAddressAreAnsweredWhenTheirNodeStops(t *testing.
 	node, req := f.nodes[1], txnCommit()
 	req.Topics[0].TopicID = f.topic("t", 1).ID
 	findCoordinator(node.dial(t), 0, "g")
-	until(t, "the coordinator has loaded", func() bool {
+	poll.Until(t, time.Minute, "the coordinator has loaded", func() bool {
 		return ask[*kmsg.ListGroupsResponse](node.dial(t), 0, kmsg.NewPtrListGroupsRequest()).ErrorCode == 0
 	})
 	cl, err := kgo.NewClient(kgo.SeedBrokers(node.srv.Addr("one").String()))

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -17,6 +18,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // about fills a request, so that it is about the topic, group, transactional id and user of one
@@ -85,7 +87,7 @@ func (f *fleet) loadGroups(t *testing.T) {
 	t.Helper()
 	findCoordinator(f.nodes[1].dial(t), 4, "secret")
 	for _, n := range f.nodes {
-		until(t, "groups are loaded", func() bool {
+		poll.Until(t, time.Minute, "groups are loaded", func() bool {
 			return ask[*kmsg.ListGroupsResponse](n.dial(t), 0, kmsg.NewPtrListGroupsRequest()).ErrorCode == 0
 		})
 	}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // observed shows each answer of another node to a function.
@@ -52,7 +53,7 @@ func TestAForwardedOffsetFetchIsBounded(t *testing.T) {
 		commit.Topics[0].Partitions = append(commit.Topics[0].Partitions, p)
 		named[0].Partitions = append(named[0].Partitions, i)
 	}
-	until(t, "committed", func() bool {
+	poll.Until(t, time.Minute, "committed", func() bool {
 		return ask[*kmsg.OffsetCommitResponse](c, 8, commit).Topics[0].Partitions[0].ErrorCode == 0
 	})
 	for name, topics := range map[string][]kmsg.OffsetFetchRequestGroupTopic{"all": nil, "named": named} {
@@ -93,7 +94,7 @@ func TestAForwardedFetchLetsGoOfTheRecordsThatItCuts(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer resp.(request.HeldResponse).Release()
-	until(t, "the node's answer is freed", func() bool { runtime.GC(); return whole.Value() == nil })
+	poll.Until(t, time.Minute, "the node's answer is freed", func() bool { runtime.GC(); return whole.Value() == nil })
 }
 
 // peerPort gives the calls of a real transport to a broker, and reports the end of each.
@@ -173,7 +174,7 @@ func TestRecordsForAnotherNodeCountUntilTheyAreSent(t *testing.T) {
 	if err := peers.AddPeer(2, gatedLink(t, srv.Addr().String(), &gate)); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "connected", func() bool { return peers.Connected(2) })
+	poll.Until(t, time.Minute, "connected", func() bool { return peers.Connected(2) })
 	front.b.env.Forwarder = undated{peers}
 
 	c, req := front.dial(t, "one"), fetchReq(topic, 0, 0)
@@ -188,7 +189,7 @@ func TestRecordsForAnotherNodeCountUntilTheyAreSent(t *testing.T) {
 	if got := sizes(recv[*kmsg.FetchResponse](c, corr, req)); got[0] < batches*size {
 		t.Errorf("%d bytes have arrived", got[0])
 	}
-	until(t, "given back", func() bool { return leader.fetchHeld.InUse() == 0 })
+	poll.Until(t, time.Minute, "given back", func() bool { return leader.fetchHeld.InUse() == 0 })
 }
 
 // undated calls without the deadline of a stopped clock.

@@ -18,6 +18,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // quotaFleet has one node with a stopped clock, and quotas for all clients.
@@ -42,7 +43,7 @@ func wantHeld(t *testing.T, clk *clock.Sim, c *client) time.Duration {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	pending, began := clk.Pending(), clk.Now()
 	corr := c.send(0, req)
-	until(t, "the connection is held", func() bool { return clk.Pending() > pending })
+	poll.Until(t, time.Minute, "the connection is held", func() bool { return clk.Pending() > pending })
 	at, _ := clk.NextDeadline()
 	clk.RunUntil(at)
 	recv[*kmsg.DescribeClusterResponse](c, corr, req)
@@ -124,14 +125,14 @@ func TestAFirstRequestWaitsForASharedQuotaAndIsStored(t *testing.T) {
 				c.nc.Close()
 			}
 			if x.want > 0 {
-				until(t, "the request waits", func() bool { return clk.Pending() > pending })
+				poll.Until(t, time.Minute, "the request waits", func() bool { return clk.Pending() > pending })
 				at, _ := clk.NextDeadline()
 				if wait, got := at.Sub(clk.Now()), f.part("t", 0).written(); wait.Round(time.Second) != x.want || got != 1 {
 					t.Errorf("it waits for %s, and %d records are written", wait, got)
 				}
 				clk.RunUntil(at)
 			}
-			until(t, "the record is written", func() bool { return f.part("t", 0).written() == 2 })
+			poll.Until(t, time.Minute, "the record is written", func() bool { return f.part("t", 0).written() == 2 })
 			if x.acks != 0 {
 				if resp := recv[*kmsg.ProduceResponse](c, id, req); firstProduced(resp).ErrorCode != 0 || resp.ThrottleMillis == 0 {
 					t.Errorf("%+v", resp)
@@ -181,7 +182,7 @@ func TestWaitsAreNotCountedAsWork(t *testing.T) {
 	first, second := produceReq(topic, 0, batch(t, "a", 1), -1), produceReq(topic, 0, batch(t, "b", 1), -1)
 	pending := clk.Pending()
 	one, two := c.send(9, first), c.send(9, second)
-	until(t, "one batch is in flight, and another waits for capacity", func() bool { return clk.Pending() >= pending+2 })
+	poll.Until(t, time.Minute, "one batch is in flight, and another waits for capacity", func() bool { return clk.Pending() >= pending+2 })
 	clk.Advance(20 * time.Second)
 	d.release()
 	recv[*kmsg.ProduceResponse](c, one, first)
@@ -202,7 +203,7 @@ func TestWaitsAreNotCountedAsWork(t *testing.T) {
 		rc.Quota.SpendTime()
 		answered <- err
 	}()
-	until(t, "the coordinator is asked, and its answer awaited", func() bool { return clk.Pending() >= pending+2 })
+	poll.Until(t, time.Minute, "the coordinator is asked, and its answer awaited", func() bool { return clk.Pending() >= pending+2 })
 	clk.Advance(20 * time.Second)
 	if err := <-answered; err != nil || rc.Quota.Throttle() != 0 {
 		t.Errorf("a heartbeat that a coordinator has answered late makes its client wait for %s (%v)", rc.Quota.Throttle(), err)
@@ -240,7 +241,7 @@ func TestNewConnectionsAboveTheQuotaWait(t *testing.T) {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	c := f.nodes[1].dial(t)
 	corr := c.send(0, req)
-	until(t, "the connection is held", func() bool { return clk.Pending() > 0 })
+	poll.Until(t, time.Minute, "the connection is held", func() bool { return clk.Pending() > 0 })
 	clk.Advance(time.Second)
 	recv[*kmsg.DescribeClusterResponse](c, corr, req)
 }
@@ -263,7 +264,7 @@ func TestAbandonedConnectionsTakeNoPlace(t *testing.T) {
 	served := make(chan struct{})
 	hold := connect()
 	go func() { defer close(served); hold(t.Context()) }()
-	until(t, "the connection is held", func() bool { return clk.Pending() > 0 })
+	poll.Until(t, time.Minute, "the connection is held", func() bool { return clk.Pending() > 0 })
 	clk.Advance(time.Second)
 	<-served
 }

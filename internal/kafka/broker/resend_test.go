@@ -16,6 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // batchOverhead is how many bytes more than its records a batch counts against Config.ProduceBytes.
@@ -36,7 +37,7 @@ func TestProducesWaitForCapacity(t *testing.T) {
 		ids = append(ids, c.send(9, asked[i]))
 	}
 	held := func() int { d.mu.Lock(); defer d.mu.Unlock(); return len(d.held) }
-	until(t, "one batch is in flight", func() bool { return held() == 1 })
+	poll.Until(t, time.Minute, "one batch is in flight", func() bool { return held() == 1 })
 	other := f.nodes[1].dial(t)
 	if p := firstProduced(ask[*kmsg.ProduceResponse](other, 9, produceReq(topic, 1, batch(t, "x", 1), -1))); p.ErrorCode != 0 {
 		t.Fatalf("another partition: %+v", p)
@@ -115,7 +116,7 @@ func TestABatchWithoutALeaderWaitsForTheNext(t *testing.T) {
 	c := f.nodes[1].dial(t)
 	one, two := produceReq(topic, 0, batch(t, "one", 1), -1), produceReq(topic, 0, batch(t, "two", 1), -1)
 	a, b := c.send(9, one), c.send(9, two)
-	until(t, "it is tried again", func() bool { return f.nodes[1].counter(t, "chronik_broker_resent_batches_total") > 0 })
+	poll.Until(t, time.Minute, "it is tried again", func() bool { return f.nodes[1].counter(t, "chronik_broker_resent_batches_total") > 0 })
 	f.lead(d, 2, 4)
 	if p := firstProduced(recv[*kmsg.ProduceResponse](c, a, one)); p.ErrorCode != 0 || p.BaseOffset != 0 {
 		t.Fatalf("%+v", p)
@@ -146,9 +147,12 @@ func TestABatchThatWaitedForCapacityOvertakesNoFailedOne(t *testing.T) {
 	one, two := produceReq(topic, 0, batch(t, "one", 1), -1), produceReq(topic, 0, batch(t, "two", 1), -1)
 	a, b := c.send(9, one), c.send(9, two)
 	reject := <-first
-	until(t, "one batch waits for its outcome, one for capacity", func() bool { return clk.Pending() == 2 })
+	poll.Until(t, time.Minute, "one batch waits for its outcome, one for capacity", func() bool { return clk.Pending() == 2 })
 	reject(transport.ErrNotSent)
-	until(t, "both are sent", func() bool { clk.Advance(time.Millisecond); return forwards.Load() == 3 })
+	poll.Every(time.Millisecond).For(time.Minute).Until(t, "both are sent", func() bool {
+		clk.Advance(time.Millisecond)
+		return forwards.Load() == 3
+	})
 	if p := firstProduced(recv[*kmsg.ProduceResponse](c, a, one)); p.ErrorCode != 0 || p.BaseOffset != 0 {
 		t.Errorf("first batch: error %d, offset %d", p.ErrorCode, p.BaseOffset)
 	}
@@ -260,12 +264,15 @@ func TestABatchBehindOneThatIsSentAgainIsNotOutOfOrder(t *testing.T) {
 			one, two := request(0), request(1)
 			a, b := c.send(9, one), c.send(9, two)
 			rejectFirst := <-late
-			until(t, "the second batch waits for capacity, or is in the partition", func() bool {
+			poll.Until(t, time.Minute, "the second batch waits for capacity, or is in the partition", func() bool {
 				return node == 1 && clk.Pending() == 2 || attempts.Load() == 2
 			})
 			rejectFirst(multiraft.ErrOverloaded)
 			(<-late)(partition.ErrOutOfOrderSequence)
-			until(t, "both are sent again", func() bool { clk.Advance(time.Millisecond); return attempts.Load() == 4 })
+			poll.Every(time.Millisecond).For(time.Minute).Until(t, "both are sent again", func() bool {
+				clk.Advance(time.Millisecond)
+				return attempts.Load() == 4
+			})
 			if p := firstProduced(recv[*kmsg.ProduceResponse](c, a, one)); p.ErrorCode != 0 || p.BaseOffset != 0 {
 				t.Errorf("first batch: error %d, offset %d", p.ErrorCode, p.BaseOffset)
 			}
@@ -411,9 +418,9 @@ func TestAProducerThatNeverPausesGetsPastAFailure(t *testing.T) {
 	for i := range requests {
 		previous := <-begun
 		go send()
-		until(t, "the request is begun, or waits", func() bool { return len(begun)+clk.Pending() > 0 })
+		poll.Until(t, time.Minute, "the request is begun, or waits", func() bool { return len(begun)+clk.Pending() > 0 })
 		answer(previous)
-		until(t, "the request is begun", func() bool { return len(begun) > 0 })
+		poll.Until(t, time.Minute, "the request is begun", func() bool { return len(begun) > 0 })
 		if i < 5 && d.written() > 0 {
 			t.Fatalf("batch %d is written right behind the failed one", i+1)
 		}

@@ -127,15 +127,3 @@ func fetchReq(t *metadata.Topic, wait int32, offsets ...int64) *kmsg.FetchReques
 	req.Topics = []kmsg.FetchRequestTopic{rt}
 	return req
 }
-
-// until waits for a condition, for a minute at most.
-func until(t testing.TB, what string, cond func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for !cond() {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within a minute: %s", what)
-		}
-		time.Sleep(time.Millisecond)
-	}
-}

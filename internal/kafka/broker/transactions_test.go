@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // hung stands for a connection to a node that takes calls and does not answer.
@@ -56,7 +57,7 @@ func TestAPartitionThatCantWriteHoldsUpNoOther(t *testing.T) {
 		}
 		answer <- codes
 	}()
-	until(t, "the node waits", func() bool { _, waits := clk.NextDeadline(); return waits })
+	poll.Until(t, time.Minute, "the node waits", func() bool { _, waits := clk.NextDeadline(); return waits })
 	clk.Advance(request.CallTimeout * 2 / 3)
 	if codes := <-answer; !slices.Equal(codes, []int16{kerr.CoordinatorNotAvailable.Code, 0}) {
 		t.Errorf("codes %v", codes)

@@ -2,12 +2,14 @@ package broker
 
 import (
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // A client has permissions for a group, but for no topic. It asks a node that does not know a new
@@ -17,7 +19,7 @@ func TestATopicThatIsNotKnownHereIsNotForwardedUndecided(t *testing.T) {
 	f := newGroupFleet(t, 2)
 	id := idOf(1, "g")
 	findCoordinator(f.nodes[1].dial(t), 4, id)
-	until(t, "groups are loaded", func() bool {
+	poll.Until(t, time.Minute, "groups are loaded", func() bool {
 		return ask[*kmsg.ListGroupsResponse](f.nodes[1].dial(t), 0, kmsg.NewPtrListGroupsRequest()).ErrorCode == 0
 	})
 	f.allow("ANONYMOUS", auth.Read, auth.Group, "g")

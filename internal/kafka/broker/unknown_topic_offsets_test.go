@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -10,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // ACLs apply, and the client's node has not heard of a topic for which the coordinator has an
@@ -31,7 +33,7 @@ func TestOffsetsOfATopicThatTheClientsNodeDidNotKnow(t *testing.T) {
 		Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 9}},
 	}}
 	c := front.dial(t, "one")
-	until(t, "committed", func() bool {
+	poll.Until(t, time.Minute, "committed", func() bool {
 		return ask[*kmsg.OffsetCommitResponse](c, 8, commit).Topics[0].Partitions[0].ErrorCode == 0
 	})
 
@@ -69,7 +71,7 @@ func TestOffsetsOfATopicThatTheCoordinatorDoesNotKnow(t *testing.T) {
 	fetch := kmsg.NewPtrOffsetFetchRequest()
 	fetch.Groups = []kmsg.OffsetFetchRequestGroup{{Group: "g", MemberEpoch: -1, Topics: topics}}
 	c := n.dial(t)
-	until(t, "loaded", func() bool { return ask[*kmsg.OffsetFetchResponse](c, 10, fetch).Groups[0].ErrorCode == 0 })
+	poll.Until(t, time.Minute, "loaded", func() bool { return ask[*kmsg.OffsetFetchResponse](c, 10, fetch).Groups[0].ErrorCode == 0 })
 
 	// The metadata arrives while the request waits for it.
 	n.keep(old)

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func (b *budget) waiting() int {
@@ -37,7 +39,7 @@ func TestBudgetServesInOrder(t *testing.T) {
 			mu.Unlock()
 			accts[i].release()
 		})
-		until(t, "in line", func() bool { return b.waiting() == i+1 })
+		poll.Until(t, bound, "in line", func() bool { return b.waiting() == i+1 })
 	}
 	// A small claim does not overtake the large ones before it, although its bytes are free.
 	small := &account{b: b}
@@ -79,7 +81,7 @@ func TestBudgetHasOneOverdraft(t *testing.T) {
 	}
 	done := make(chan error, 1)
 	go func() { done <- two.grow(t.Context(), 500) }()
-	until(t, "in line", func() bool { return b.waiting() == 1 })
+	poll.Until(t, bound, "in line", func() bool { return b.waiting() == 1 })
 	one.settle() // its frame is complete: the next frame can end too, although no bytes were given back
 	if err := <-done; err != nil {
 		t.Fatal(err)
@@ -100,9 +102,9 @@ func TestAClaimGivenUpLetsTheNextPass(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	big, small := make(chan error, 1), make(chan error, 1)
 	go func() { big <- (&account{b: b}).grow(ctx, 90) }()
-	until(t, "in line", func() bool { return b.waiting() == 1 })
+	poll.Until(t, bound, "in line", func() bool { return b.waiting() == 1 })
 	go func() { small <- (&account{b: b}).grow(t.Context(), 30) }()
-	until(t, "in line", func() bool { return b.waiting() == 2 })
+	poll.Until(t, bound, "in line", func() bool { return b.waiting() == 2 })
 	cancel()
 	if err := <-big; !errors.Is(err, context.Canceled) {
 		t.Error(err)
@@ -120,7 +122,7 @@ func TestBudgetCloseEndsWaits(t *testing.T) {
 	}
 	done := make(chan error, 1)
 	go func() { done <- (&account{b: b}).grow(t.Context(), 10) }()
-	until(t, "in line", func() bool { return b.waiting() == 1 })
+	poll.Until(t, bound, "in line", func() bool { return b.waiting() == 1 })
 	b.close()
 	if err := <-done; !errors.Is(err, errClosed) {
 		t.Error(err)

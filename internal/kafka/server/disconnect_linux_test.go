@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // throttling makes every client wait before its second request, until the connection ends or the
@@ -39,7 +40,7 @@ func TestAThrottledConnectionEndsWithItsClient(t *testing.T) {
 	}
 	answer(t, nc) // a client that has not read everything resets the connection, and what it had sent is lost
 	nc.Close()
-	until(t, "the others, and the end", func() bool { return e.begun.Load() == 3 && e.closed.Load() == 1 && s.Connections() == 0 })
+	poll.Until(t, bound, "the others, and the end", func() bool { return e.begun.Load() == 3 && e.closed.Load() == 1 && s.Connections() == 0 })
 }
 
 // The server can't notice a closed connection if the client had sent more than the socket buffers
@@ -54,8 +55,8 @@ func TestThrottledConnectionsMakeRoomForOthers(t *testing.T) {
 		nc := dial(t, s)
 		go func() { _, _ = nc.Write(request(0, 0, make([]byte, 50<<20))) }()
 	}
-	until(t, "both are served", func() bool { return s.Connections() == 2 })
-	until(t, "they have waited for long", func() bool {
+	poll.Until(t, bound, "both are served", func() bool { return s.Connections() == 2 })
+	poll.Until(t, bound, "they have waited for long", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		yielding := 0
@@ -67,7 +68,7 @@ func TestThrottledConnectionsMakeRoomForOthers(t *testing.T) {
 		return yielding == 2
 	})
 	dial(t, s)
-	until(t, "another has the place of one of them", func() bool {
+	poll.Until(t, bound, "another has the place of one of them", func() bool {
 		return metric(t, reg, "connections_cut_total", cutQuota) == 1 && metric(t, reg, "connections_accepted_total", "") == 3 && s.Connections() == 2
 	})
 }
@@ -85,7 +86,7 @@ func TestAThrottledConnectionEndsAfterTheIdleTimeout(t *testing.T) {
 		defer close(sent)
 		_, _ = nc.Write(request(0, 0, make([]byte, 50<<20)))
 	}()
-	until(t, "the end", func() bool { return metric(t, reg, "connections_cut_total", cutIdle) == 1 && s.Connections() == 0 })
+	poll.Until(t, bound, "the end", func() bool { return metric(t, reg, "connections_cut_total", cutIdle) == 1 && s.Connections() == 0 })
 	<-sent
 }
 
@@ -98,7 +99,7 @@ func TestAConnectionWithTooManyRequestsEndsWithItsClient(t *testing.T) {
 	for i := range int32(50) {
 		send(t, nc, request(1, i, nil))
 	}
-	until(t, "as many as may be", func() bool { return e.begun.Load() >= 4 })
+	poll.Until(t, bound, "as many as may be", func() bool { return e.begun.Load() >= 4 })
 	nc.Close()
-	until(t, "all have been read, and ended", func() bool { return e.begun.Load() == 50 && e.closed.Load() == 1 && s.Connections() == 0 })
+	poll.Until(t, bound, "all have been read, and ended", func() bool { return e.begun.Load() == 50 && e.closed.Load() == 1 && s.Connections() == 0 })
 }

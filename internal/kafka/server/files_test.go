@@ -18,6 +18,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // fromFiles answers each request with parts.
@@ -72,7 +73,7 @@ func TestAnswersFromFiles(t *testing.T) {
 					t.Fatalf("answer %d: %d bytes, want %d", corr, len(got), len(want))
 				}
 			}
-			until(t, "the answers are released", func() bool { return h.freed.Load() == 3 })
+			poll.Until(t, bound, "the answers are released", func() bool { return h.freed.Load() == 3 })
 
 			ours, theirs := net.Pipe()
 			defer ours.Close()
@@ -128,7 +129,7 @@ func TestAnswersFromFilesHoldNoMemory(t *testing.T) {
 	s := start(t, h, func(c *Config) { c.MaxResponseBytes = 1 << 20 })
 	nc := dial(t, s)
 	send(t, nc, append(request(7, 1, nil), request(7, 2, nil)...))
-	until(t, "the answer is on its way", func() bool { most.Store(max(most.Load(), s.responses.Load())); return most.Load() > 0 })
+	poll.Until(t, bound, "the answer is on its way", func() bool { most.Store(max(most.Load(), s.responses.Load())); return most.Load() > 0 })
 	for range 2 {
 		if _, got := answer(t, nc); len(got) != 100+size {
 			t.Fatalf("%d bytes", len(got))

@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // metric returns the value of a gauge or a counter, of the given reason if it has that label.
@@ -58,7 +59,7 @@ func testLimitsAreCounted(t testing.TB, unit time.Duration) {
 	idle := dial(t, s)
 	send(t, idle, request(0, 1, nil))
 	answer(t, idle)
-	until(t, "three are in", func() bool { return metric(t, reg, "connections_accepted_total", "") == 3 })
+	poll.Until(t, bound, "three are in", func() bool { return metric(t, reg, "connections_accepted_total", "") == 3 })
 	closedInTime(t, dial(t, s))
 	for _, nc := range []net.Conn{silent, slow, idle} {
 		closedInTime(t, nc)
@@ -66,7 +67,7 @@ func testLimitsAreCounted(t testing.TB, unit time.Duration) {
 	bad := dial(t, s)
 	send(t, bad, []byte{0xff, 0xff, 0xff, 0xff})
 	closedInTime(t, bad)
-	until(t, "all are counted", func() bool {
+	poll.Until(t, bound, "all are counted", func() bool {
 		return metric(t, reg, "connections_refused_total", refusedAddr) == 1 && metric(t, reg, "connections_cut_total", cutSilent) == 1 &&
 			metric(t, reg, "connections_cut_total", cutSlowFrame) == 1 && metric(t, reg, "connections_cut_total", cutIdle) == 1 &&
 			metric(t, reg, "connections_cut_total", cutBad) == 1 && metric(t, reg, "connections", "") == 0
@@ -114,15 +115,15 @@ func testWhoDoesNotReadIsCutFirst(t *testing.T, a testing.TB, unit time.Duration
 		}
 		got <- nil
 	})
-	until(t, "the first is being written", func() bool { return s.responses.Load() >= size })
+	poll.Until(t, bound, "the first is being written", func() bool { return s.responses.Load() >= size })
 	deaf := dial(t, s)
 	send(t, deaf, get)
-	until(t, "the client that does not read is disconnected", func() bool { return metric(t, reg, "connections_cut_total", cutSlowReader) == 1 })
+	poll.Until(t, bound, "the client that does not read is disconnected", func() bool { return metric(t, reg, "connections_cut_total", cutSlowReader) == 1 })
 	close(gone)
 	if err := <-got; err != nil {
 		a.Fatalf("the client that reads: %v", err)
 	}
-	until(t, "nothing is held", func() bool { return s.responses.Load() == 0 })
+	poll.Until(t, bound, "nothing is held", func() bool { return s.responses.Load() == 0 })
 }
 
 // An answer that there is no memory for is dropped, and its connection is closed. Other clients are
@@ -136,10 +137,10 @@ func TestResponsesBeyondTheLimitAreDropped(t *testing.T) {
 	get := request(2, 1, binary.BigEndian.AppendUint32(nil, size))
 	one, two := dial(t, s), dial(t, s)
 	send(t, one, get)
-	until(t, "the first is being written", func() bool { return s.responses.Load() >= size })
+	poll.Until(t, bound, "the first is being written", func() bool { return s.responses.Load() >= size })
 	send(t, two, get)
 	closedInTime(t, two)
-	until(t, "counted", func() bool { return metric(t, reg, "connections_cut_total", cutMemory) == 1 })
+	poll.Until(t, bound, "counted", func() bool { return metric(t, reg, "connections_cut_total", cutMemory) == 1 })
 	three := dial(t, s)
 	send(t, three, request(0, 7, []byte("small")))
 	if corr, _ := answer(t, three); corr != 7 {
@@ -203,10 +204,10 @@ func TestGoroutinesOfAConnectionAreBounded(t *testing.T) {
 		}
 		send(t, nc, all)
 	}
-	until(t, "all connections have requests in flight", func() bool {
+	poll.Until(t, bound, "all connections have requests in flight", func() bool {
 		return s.Connections() == conns && e.parked.Load() == conns && e.begun.Load() >= 128*conns
 	})
-	until(t, "connections have two goroutines each", func() bool { return runtime.NumGoroutine()-before <= 2*conns+2 })
+	poll.Until(t, bound, "connections have two goroutines each", func() bool { return runtime.NumGoroutine()-before <= 2*conns+2 })
 	e.Drain()
 }
 
@@ -241,7 +242,7 @@ func TestValidRequestsAreNoBadOnes(t *testing.T) {
 		nc := dial(t, s)
 		send(t, nc, request(0, 1, nil))
 		closedInTime(t, nc)
-		until(t, "counted", func() bool { return metric(t, reg, "connections_cut_total", reason) == 1 })
+		poll.Until(t, bound, "counted", func() bool { return metric(t, reg, "connections_cut_total", reason) == 1 })
 		if n := metric(t, reg, "bad_requests_total", ""); n != 0 {
 			t.Errorf("%s: %v bad requests", reason, n)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/auth/certs/certstest"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // oneWay is the key of the requests that lingering treats like records with acks=0.
@@ -69,7 +70,7 @@ func TestALingeringCloseLosesNoRequestOrResponse(t *testing.T) {
 			}
 			send(t, nc, request(oneWay, 1, nil))
 			send(t, nc, append(request(1, 2, nil), frame[:sent]...))
-			until(t, "a request waits", func() bool { return h.parked.Load() == 1 })
+			poll.Until(t, bound, "a request waits", func() bool { return h.parked.Load() == 1 })
 			wait := stopInBackground(t, s)
 			answer(t, nc)
 			closedInTime(t, nc)
@@ -91,7 +92,7 @@ func TestALingeringCloseEndsIfTheClientNeverReads(t *testing.T) {
 		s := start(t, h, limits)
 		nc := dial(t, s)
 		send(t, nc, request(oneWay, 1, nil))
-		until(t, "the request is begun", func() bool { return h.begun.Load() == 1 })
+		poll.Until(t, bound, "the request is begun", func() bool { return h.begun.Load() == 1 })
 		wait := stopInBackground(t, s)
 		for busy && h.closed.Load() == 0 {
 			_, _ = nc.Write(request(oneWay, 2, nil)) // The last writes fail.

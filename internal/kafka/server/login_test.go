@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // gate lets a client in that sends "open", and refuses one that sends "no". Everything else is sent
@@ -144,7 +145,7 @@ func TestSilentLoginsTakeNoMemoryFromOthers(t *testing.T) {
 	for range 20 {
 		send(t, dial(t, s), half)
 	}
-	until(t, "logins wait for memory", func() bool {
+	poll.Until(t, bound, "logins wait for memory", func() bool {
 		b := s.logins.large
 		b.mu.Lock()
 		defer b.mu.Unlock()

@@ -8,6 +8,8 @@ import (
 	"runtime"
 	"testing"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // A connection whose requests are answered at once has one goroutine. The writer runs only while a
@@ -27,16 +29,16 @@ func TestQuickRequestsNeedNoSecondGoroutine(t *testing.T) {
 			}
 		}
 	}
-	until(t, "one goroutine for each idle connection", func() bool { return runtime.NumGoroutine()-before <= n })
+	poll.Until(t, bound, "one goroutine for each idle connection", func() bool { return runtime.NumGoroutine()-before <= n })
 	for _, nc := range conns {
 		send(t, nc, request(1, 9, nil))
 	}
-	until(t, "all wait", func() bool { return e.parked.Load() == n })
+	poll.Until(t, bound, "all wait", func() bool { return e.parked.Load() == n })
 	e.Drain()
 	for _, nc := range conns {
 		answer(t, nc)
 	}
-	until(t, "the writers have gone", func() bool { return runtime.NumGoroutine()-before <= n })
+	poll.Until(t, bound, "the writers have gone", func() bool { return runtime.NumGoroutine()-before <= n })
 }
 
 // A client that reads late gets all small answers complete and in order, and later ones too. The
@@ -58,7 +60,7 @@ func TestSmallAnswersSurviveAClientThatReadsLate(t *testing.T) {
 	}()
 	// The sockets are full, and the writer waits with one answer.
 	var stuck time.Time
-	until(t, "an answer waits", func() bool {
+	poll.Until(t, bound, "an answer waits", func() bool {
 		if s.responses.Load() == 0 {
 			stuck = time.Now()
 		}

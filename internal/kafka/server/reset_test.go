@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // If the server stops before it has answered a client's first request, the connection is reset,
@@ -25,7 +27,7 @@ func TestAStoppingServerResetsWhoWasNeverAnswered(t *testing.T) {
 	if corr, _ := answer(t, served); corr != 1 {
 		t.Fatalf("answered %d", corr)
 	}
-	until(t, "all are accepted", func() bool { return s.Connections() == 3 })
+	poll.Until(t, bound, "all are accepted", func() bool { return s.Connections() == 3 })
 	if err := s.Shutdown(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +50,7 @@ func TestAStoppingServerResetsAFirstRequestThatItCuts(t *testing.T) {
 	s := start(t, e, func(c *Config) { c.Handler = stubborn{e} })
 	nc := dial(t, s)
 	send(t, nc, request(1, 1, nil))
-	until(t, "the request waits", func() bool { return e.parked.Load() == 1 })
+	poll.Until(t, bound, "the request waits", func() bool { return e.parked.Load() == 1 })
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := s.Shutdown(ctx); !errors.Is(err, context.Canceled) {
@@ -67,9 +69,9 @@ func TestAFirstAnswerWithoutMemoryEndsInAReset(t *testing.T) {
 	defer slow.Close()
 	send(t, served, request(0, 1, nil))
 	answer(t, served)
-	until(t, "the answer is sent", func() bool { return s.responses.Load() == 0 })
+	poll.Until(t, bound, "the answer is sent", func() bool { return s.responses.Load() == 0 })
 	send(t, slow, request(2, 1, binary.BigEndian.AppendUint32(nil, 64<<20)))
-	until(t, "the slow client holds the memory", func() bool { return s.responses.Load() > 1<<20 })
+	poll.Until(t, bound, "the slow client holds the memory", func() bool { return s.responses.Load() > 1<<20 })
 	for name, c := range map[string]struct {
 		nc   net.Conn
 		key  int16
@@ -99,7 +101,7 @@ func TestOnlyAMistakeEndsANewConnectionWithoutAReset(t *testing.T) {
 		}
 	}
 	closed, mistaken := dial(t, s), dial(t, s)
-	until(t, "both are accepted", func() bool { return s.Connections() == 2 })
+	poll.Until(t, bound, "both are accepted", func() bool { return s.Connections() == 2 })
 	send(t, mistaken, []byte{0xff, 0xff, 0xff, 0xff})
 	ends("a bad size", mistaken, io.EOF)
 	s.mu.Lock()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/testutil/leaktest"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func TestMain(m *testing.M) {
@@ -59,7 +60,7 @@ func TestClosedConnectionsLeaveMemory(t *testing.T) {
 	for key := range int16(3) {
 		nc := dial(t, s)
 		send(t, nc, request(key, 0, make([]byte, 100_000)))
-		until(t, "begun", func() bool { return e.begun.Load() == int64(key)+1 })
+		poll.Until(t, bound, "begun", func() bool { return e.begun.Load() == int64(key)+1 })
 		s.mu.Lock()
 		for c := range s.conns {
 			gone = append(gone, weak.Make(c))
@@ -67,7 +68,7 @@ func TestClosedConnectionsLeaveMemory(t *testing.T) {
 		s.mu.Unlock()
 		nc.Close()
 	}
-	until(t, "no connection is left in memory", func() bool {
+	poll.Until(t, bound, "no connection is left in memory", func() bool {
 		runtime.GC()
 		return !slices.ContainsFunc(gone, func(c weak.Pointer[conn]) bool { return c.Value() != nil })
 	})

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/testutil/freeport"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func TestResponsesLeaveInRequestOrder(t *testing.T) {
@@ -25,14 +26,14 @@ func TestResponsesLeaveInRequestOrder(t *testing.T) {
 	for i := int32(2); i <= 20; i++ {
 		send(t, nc, request(0, i, []byte("quick")))
 	}
-	until(t, "all begun while the first is parked", func() bool { return e.begun.Load() == 20 && e.parked.Load() == 1 })
+	poll.Until(t, bound, "all begun while the first is parked", func() bool { return e.begun.Load() == 20 && e.parked.Load() == 1 })
 	e.Drain()
 	for i := int32(1); i <= 20; i++ {
 		if corr, _ := answer(t, nc); corr != i {
 			t.Fatalf("answer %d came as number %d", corr, i)
 		}
 	}
-	until(t, "every payload was given back", func() bool { return e.freed.Load() == 20 })
+	poll.Until(t, bound, "every payload was given back", func() bool { return e.freed.Load() == 20 })
 }
 
 func TestIdleConnectionsAreClosed(t *testing.T) {
@@ -83,7 +84,7 @@ func TestSlowFramesAreCut(t *testing.T) {
 			nc := dial(t, s)
 			_, _ = nc.Write(first) // on a busy machine the server may have cut the connection already
 			closedInTime(t, nc)
-			until(t, "its bytes are given back", func() bool { return s.budget.inUse() == 0 && s.Connections() == 0 })
+			poll.Until(t, bound, "its bytes are given back", func() bool { return s.budget.inUse() == 0 && s.Connections() == 0 })
 		})
 	}
 }
@@ -119,7 +120,7 @@ func TestAClientThatNeverReadsIsCut(t *testing.T) {
 		const size = 32 << 20 // more than the sockets' buffers
 		one := request(2, 1, binary.BigEndian.AppendUint32(nil, size))
 		send(t, nc, append(append([]byte(nil), one...), one...))
-		until(t, "the connection is gone", func() bool { return e.closed.Load() == 1 && s.Connections() == 0 })
+		poll.Until(t, bound, "the connection is gone", func() bool { return e.closed.Load() == 1 && s.Connections() == 0 })
 		if e.freed.Load() != 2 { // the second request is read before the time of the first is over
 			a.Errorf("%d payloads given back", e.freed.Load())
 		}
@@ -133,9 +134,9 @@ func TestParkedRequestsEndWithTheirConnection(t *testing.T) {
 	for i := range int32(3) {
 		send(t, nc, request(1, i, nil))
 	}
-	until(t, "begun", func() bool { return e.begun.Load() == 3 })
+	poll.Until(t, bound, "begun", func() bool { return e.begun.Load() == 3 })
 	nc.Close()
-	until(t, "all ended", func() bool { return e.canceled.Load() == 3 && e.closed.Load() == 1 && s.Connections() == 0 })
+	poll.Until(t, bound, "all ended", func() bool { return e.canceled.Load() == 3 && e.closed.Load() == 1 && s.Connections() == 0 })
 }
 
 func TestRequestsInFlightAreBounded(t *testing.T) {
@@ -146,7 +147,7 @@ func TestRequestsInFlightAreBounded(t *testing.T) {
 		all = append(all, request(1, i, nil)...)
 	}
 	send(t, nc, all)
-	until(t, "as many as may be", func() bool { return e.begun.Load() >= 4 })
+	poll.Until(t, bound, "as many as may be", func() bool { return e.begun.Load() >= 4 })
 	time.Sleep(50 * time.Millisecond) // the test is that nothing more happens
 	// The server has read those in the queue, the one that the writer finishes, and the one that
 	// the reader waits with.
@@ -169,7 +170,7 @@ func TestBytesOfAConnectionAreBounded(t *testing.T) {
 		all = append(all, request(1, i, make([]byte, 392))...) // 400 bytes each
 	}
 	send(t, nc, all)
-	until(t, "as many as may be", func() bool { return e.begun.Load() >= 3 })
+	poll.Until(t, bound, "as many as may be", func() bool { return e.begun.Load() >= 3 })
 	time.Sleep(50 * time.Millisecond)
 	if n := e.begun.Load(); n != 3 { // the limit is checked before a frame, which may exceed it
 		t.Errorf("%d frames of 400 bytes begun at a limit of 1000", n)
@@ -190,7 +191,7 @@ func TestTheNodesBudgetStopsReading(t *testing.T) {
 		conns = append(conns, nc)
 		go nc.Write(request(1, i, body)) // ends with the connection
 	}
-	until(t, "the budget is used", func() bool { return e.begun.Load() >= 2 })
+	poll.Until(t, bound, "the budget is used", func() bool { return e.begun.Load() >= 2 })
 	time.Sleep(50 * time.Millisecond)
 	if n, used := e.begun.Load(), s.budget.inUse(); n > 4 || used > 1<<20+300<<10+8 {
 		t.Fatalf("%d of 300 KiB begun, %d bytes used at a limit of 1 MiB", n, used)
@@ -211,7 +212,7 @@ func TestSmallFramesPassWhileTheBudgetIsUsedUp(t *testing.T) {
 	for i := range int32(6) {
 		go dial(t, s).Write(request(1, i, body)) // waits until the server drains
 	}
-	until(t, "large frames wait for the budget", func() bool { return s.budget.waiting() > 0 })
+	poll.Until(t, bound, "large frames wait for the budget", func() bool { return s.budget.waiting() > 0 })
 	nc := dial(t, s)
 	send(t, nc, request(0, 7, []byte("beat")))
 	if corr, got := answer(t, nc); corr != 7 || string(got) != "beat" {
@@ -220,7 +221,7 @@ func TestSmallFramesPassWhileTheBudgetIsUsedUp(t *testing.T) {
 	if s.budget.waiting() == 0 {
 		t.Error("the budget was free")
 	}
-	until(t, "the reserve is given back", func() bool { return s.reserve.inUse() == 0 })
+	poll.Until(t, bound, "the reserve is given back", func() bool { return s.reserve.inUse() == 0 })
 	e.Drain()
 }
 
@@ -244,7 +245,7 @@ func TestHalfReadFramesDoNotDeadlock(t *testing.T) {
 		conns = append(conns, nc)
 		send(t, nc, request(0, 1, body)[:100])
 	}
-	until(t, "they hold all of it, and all want more", func() bool { return s.budget.inUse() == 8*firstBytes })
+	poll.Until(t, bound, "they hold all of it, and all want more", func() bool { return s.budget.inUse() == 8*firstBytes })
 	for _, nc := range conns {
 		go nc.Write(request(0, 1, body)[100:])
 	}
@@ -269,7 +270,7 @@ func TestConnectionLimits(t *testing.T) {
 			}
 			closedInTime(t, dial(t, s))
 			a.Close()
-			until(t, "its place is free", func() bool { return s.Connections() == 1 })
+			poll.Until(t, bound, "its place is free", func() bool { return s.Connections() == 1 })
 			c := dial(t, s)
 			send(t, c, request(0, 1, nil))
 			answer(t, c)
@@ -315,7 +316,7 @@ func TestDisconnectsAreNotLogged(t *testing.T) {
 			nc.(*net.TCPConn).SetLinger(0)
 		}
 		nc.Close()
-		until(t, "gone", func() bool { return s.Connections() == 0 })
+		poll.Until(t, bound, "gone", func() bool { return s.Connections() == 0 })
 	}
 	if got := l.all(); len(got) > 0 {
 		t.Errorf("%q", got)
@@ -455,7 +456,7 @@ func TestShutdownUnderLoadAnswersWhatWasBegun(t *testing.T) {
 	}
 	parked := dial(t, s)
 	send(t, parked, request(1, 99, nil))
-	until(t, "load runs", func() bool { return got.Load() > 500 && e.parked.Load() == 1 })
+	poll.Until(t, bound, "load runs", func() bool { return got.Load() > 500 && e.parked.Load() == 1 })
 	addr := s.Addr("k").String()
 	ctx, cancel := context.WithTimeout(context.Background(), bound)
 	defer cancel()
@@ -497,7 +498,7 @@ func TestShutdownCutsWhatDoesNotEnd(t *testing.T) {
 	}
 	nc := dial(t, s)
 	send(t, nc, request(1, 1, nil))
-	until(t, "parked", func() bool { return e.parked.Load() == 1 })
+	poll.Until(t, bound, "parked", func() bool { return e.parked.Load() == 1 })
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
 	if err := s.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {

@@ -217,14 +217,3 @@ func closedInTime(t testing.TB, nc net.Conn) {
 		t.Fatalf("not closed within %s: %d bytes, %v", bound, n, err)
 	}
 }
-
-func until(t testing.TB, what string, cond func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(bound)
-	for !cond() {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %s: %s", bound, what)
-		}
-		time.Sleep(time.Millisecond)
-	}
-}

@@ -26,6 +26,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // named remembers who connects.
@@ -131,7 +132,7 @@ func TestTheWrongProtocolIsNamedInTheLog(t *testing.T) {
 	if got, err := io.ReadAll(nc); len(got) > 0 || err != nil {
 		t.Errorf("a plaintext client reads %x, %v", got, err)
 	}
-	until(t, "the log names the cause", func() bool {
+	poll.Until(t, bound, "the log names the cause", func() bool {
 		return strings.Contains(strings.Join(logged.all(), "\n"), "set the client's security.protocol to SSL")
 	})
 
@@ -140,7 +141,7 @@ func TestTheWrongProtocolIsNamedInTheLog(t *testing.T) {
 	if err := tls.Client(dial(t, s), ca.ClientConfig("", 0)).Handshake(); err == nil {
 		t.Error("a TLS connection without TLS")
 	}
-	until(t, "the log names the cause", func() bool {
+	poll.Until(t, bound, "the log names the cause", func() bool {
 		return strings.Contains(strings.Join(logged.all(), "\n"), "set the client's security.protocol to PLAINTEXT")
 	})
 }
@@ -166,7 +167,7 @@ func TestRefusedCertificates(t *testing.T) {
 		{"untrusting", foreign.ClientConfig("", 0), "does it trust the issuer of node.crt"},
 		{"without a name", ca.ClientConfig("refused", time.Hour), "no rule matches the certificate's subject: CN=refused"},
 	} {
-		until(t, c.name+" is logged", func() bool { // which happens once a second at most
+		poll.Until(t, bound, c.name+" is logged", func() bool { // which happens once a second at most
 			nc := tls.Client(dial(t, s), c.client)
 			if nc.Handshake() == nil {
 				closedInTime(t, nc) // with TLS 1.3 a client learns at its first read that it was refused
@@ -238,7 +239,7 @@ func TestSlowReadersOverTLS(t *testing.T) {
 		get := request(2, 1, binary.BigEndian.AppendUint32(nil, size))
 		reader, deaf := dialTLS(t, s, ca.ClientConfig("", 0)), dialTLS(t, s, ca.ClientConfig("", 0))
 		send(t, reader, get)
-		until(t, "the first is being written", func() bool { return s.responses.Load() >= size })
+		poll.Until(t, bound, "the first is being written", func() bool { return s.responses.Load() >= size })
 		send(t, deaf, get)
 		buf := make([]byte, 64<<10)
 		for left := size + 8; left > 0; {
@@ -251,8 +252,10 @@ func TestSlowReadersOverTLS(t *testing.T) {
 				<-time.After(unit / 50) // a slow client, which reads about 3 MiB in each step
 			}
 		}
-		until(t, "the client that does not read is disconnected", func() bool { return metric(t, reg, "connections_cut_total", cutSlowReader) == 1 })
-		until(t, "nothing is held", func() bool { return s.responses.Load() == 0 })
+		poll.Until(t, bound, "the client that does not read is disconnected", func() bool {
+			return metric(t, reg, "connections_cut_total", cutSlowReader) == 1
+		})
+		poll.Until(t, bound, "nothing is held", func() bool { return s.responses.Load() == 0 })
 	})
 }
 
@@ -327,7 +330,7 @@ func TestTheLastRequestBeforeTheEndOfTLSIsBegun(t *testing.T) {
 			if err := nc.Close(); err != nil {
 				t.Fatal(err)
 			}
-			until(t, "the connection ends", func() bool { return h.closed.Load() == 1 })
+			poll.Until(t, bound, "the connection ends", func() bool { return h.closed.Load() == 1 })
 			if n := h.begun.Load(); n != 2 {
 				t.Errorf("TLS %x, %d bytes: %d of 2 requests were begun", version, size, n)
 			}

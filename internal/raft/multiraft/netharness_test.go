@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 	"github.com/chronik-go/chronik/internal/testutil/freeport"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // netCluster has several services in one process, connected by real sockets, each with a log and
@@ -171,7 +172,7 @@ func (c *netCluster) isolate(id int32, cut bool) { c.nodes[id].cutOff.Store(cut)
 // leader waits until a running node leads and is ready, and returns it.
 func (c *netCluster) leader() (id int32) {
 	c.t.Helper()
-	eventually(c.t, "a leader", func() bool {
+	poll.Until(c.t, patience, "a leader", func() bool {
 		for i, n := range c.nodes {
 			if n.up && n.replica().Status().Ready {
 				id = i
@@ -223,6 +224,6 @@ func TestConcurrentProposalsOverNetwork(t *testing.T) {
 	}
 	wg.Wait()
 	for _, n := range c.nodes {
-		eventually(t, "every node has applied all of them", func() bool { return len(n.sm.list()) == workers*each })
+		poll.Until(t, patience, "every node has applied all of them", func() bool { return len(n.sm.list()) == workers*each })
 	}
 }

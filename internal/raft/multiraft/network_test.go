@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // The tests of this file run three services that are connected by the real transport on loopback
@@ -18,21 +19,10 @@ import (
 
 const patience = 100 * time.Second // for one condition; it must be shorter than the time that test/mutants gives a test
 
-func eventually(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(patience)
-	for !cond() {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %v: %s", patience, what)
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
-}
-
 func TestThreeNodeElectionOverNetwork(t *testing.T) {
 	t.Parallel()
 	c := startNet(t, 3)
-	eventually(t, "every node knows the same leader, of the same term", func() bool {
+	poll.Until(t, patience, "every node knows the same leader, of the same term", func() bool {
 		l := c.leader() // on a busy machine it may have changed
 		term := c.nodes[l].replica().Term()
 		for _, n := range c.nodes {
@@ -54,7 +44,7 @@ func TestLogReplicationAcrossNodes(t *testing.T) {
 		c.propose(l, want[i])
 	}
 	for id, n := range c.nodes {
-		eventually(t, fmt.Sprintf("node %d has applied everything in order", id), func() bool { return slices.Equal(n.sm.list(), want) })
+		poll.Until(t, patience, fmt.Sprintf("node %d has applied everything in order", id), func() bool { return slices.Equal(n.sm.list(), want) })
 	}
 }
 
@@ -71,7 +61,7 @@ func TestLeaderFailover(t *testing.T) {
 	c.propose(next, "after")
 	c.start(old)
 	for id, n := range c.nodes {
-		eventually(t, fmt.Sprintf("node %d has both", id), func() bool { return slices.Equal(n.sm.list(), []string{"before", "after"}) })
+		poll.Until(t, patience, fmt.Sprintf("node %d has both", id), func() bool { return slices.Equal(n.sm.list(), []string{"before", "after"}) })
 	}
 }
 
@@ -86,7 +76,7 @@ func TestNetworkPartitionMinorityNeverAcks(t *testing.T) {
 	var minority error
 	wg.Go(func() { minority = c.nodes[old].replica().Propose(ctx, []byte("minority")) })
 	var next int32
-	eventually(t, "the majority elects another leader", func() bool {
+	poll.Until(t, patience, "the majority elects another leader", func() bool {
 		for id, n := range c.nodes {
 			if id != old && n.replica().Status().Ready {
 				next = id
@@ -96,10 +86,10 @@ func TestNetworkPartitionMinorityNeverAcks(t *testing.T) {
 		return false
 	})
 	c.propose(next, "majority")
-	eventually(t, "the isolated leader steps down", func() bool { return !c.nodes[old].replica().IsLeader() })
+	poll.Until(t, patience, "the isolated leader steps down", func() bool { return !c.nodes[old].replica().IsLeader() })
 	c.isolate(old, false)
 	for id, n := range c.nodes {
-		eventually(t, fmt.Sprintf("node %d has what the majority acknowledged and nothing else", id),
+		poll.Until(t, patience, fmt.Sprintf("node %d has what the majority acknowledged and nothing else", id),
 			func() bool { return slices.Equal(n.sm.list(), []string{"before", "majority"}) })
 	}
 	cancel()
@@ -150,7 +140,7 @@ func TestStalledDiskHandsLeadershipOver(t *testing.T) {
 		}
 	}
 	var next int32
-	eventually(t, "another node leads while the disk hangs", func() bool {
+	poll.Until(t, patience, "another node leads while the disk hangs", func() bool {
 		for id, n := range c.nodes {
 			if id != old && n.replica().Status().Ready {
 				next = id
@@ -166,7 +156,7 @@ func TestStalledDiskHandsLeadershipOver(t *testing.T) {
 		t.Fatalf("the proposal that met the stall: %v", err)
 	}
 	for id, n := range c.nodes {
-		eventually(t, fmt.Sprintf("node %d catches up", id), func() bool {
+		poll.Until(t, patience, fmt.Sprintf("node %d catches up", id), func() bool {
 			l := n.sm.list()
 			return len(l) > 0 && l[len(l)-1] == "after"
 		})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/raft/transport/peerpb"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func TestAfterAnswerReleasesEveryAnswer(t *testing.T) {
@@ -31,7 +32,7 @@ func TestAfterAnswerReleasesEveryAnswer(t *testing.T) {
 		if got, err := a.cl.Call(t.Context(), 2, 1, body); (err != nil) != (size == 0) || !bytes.Equal(got, body) {
 			t.Errorf("%d bytes: got %d, %v", size, len(got), err)
 		}
-		within(t, "released once", func() bool { return held.Load() == 0 })
+		poll.Until(t, bound, "released once", func() bool { return held.Load() == 0 })
 	}
 }
 
@@ -42,7 +43,7 @@ func TestAfterAnswerReleasesAnAnswerThatIsLost(t *testing.T) {
 		AfterAnswer(ctx, func() { released.Add(1) })
 		return &peerpb.CallResponse{Body: make([]byte, 1<<20)}, nil
 	})
-	within(t, "released", func() bool { return released.Load() == 1 })
+	poll.Until(t, bound, "released", func() bool { return released.Load() == 1 })
 	resp.(*outFrame).bufs.Free()
 	if n := released.Load(); n != 1 {
 		t.Errorf("released %d times", n)

@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func TestRaftClientConnection(t *testing.T) {
@@ -28,12 +29,12 @@ func TestRaftClientConnection(t *testing.T) {
 	if got := a.cl.Peers(); !slices.Equal(got, []int32{2}) {
 		t.Fatalf("peers %v", got)
 	}
-	within(t, "the handler hears of it", func() bool { return a.rec.history() == "up 2" })
+	poll.Until(t, bound, "the handler hears of it", func() bool { return a.rec.history() == "up 2" })
 	if s := a.cl.peerStates(); len(s) != 1 || !s[0].connected || s[0].addr != b.addr() || s[0].lastError != "" {
 		t.Fatalf("states %+v", s)
 	}
 	a.cl.RemovePeer(2)
-	within(t, "removed", func() bool { return a.rec.history() == "up 2, down 2" })
+	poll.Until(t, bound, "removed", func() bool { return a.rec.history() == "up 2, down 2" })
 	if a.cl.Connected(2) || len(a.cl.Peers()) != 0 {
 		t.Fatal("still a peer after RemovePeer")
 	}
@@ -61,8 +62,8 @@ func TestRaftClientClone(t *testing.T) {
 	if err := second.AddPeer(2, b.addr()); err != nil {
 		t.Fatal(err)
 	}
-	within(t, "the clones share a peer", func() bool { return first.Connected(2) && third.Connected(2) })
-	within(t, "the peer's other streams have dialled too", func() bool { return dials.Load() >= 3 })
+	poll.Until(t, bound, "the clones share a peer", func() bool { return first.Connected(2) && third.Connected(2) })
+	poll.Until(t, bound, "the peer's other streams have dialled too", func() bool { return dials.Load() >= 3 })
 	first.Close()
 	first.Close() // A second Close must not release the pool for another clone.
 	first.Send(2, heartbeat(1, 2, 3))
@@ -77,7 +78,7 @@ func TestRaftClientClone(t *testing.T) {
 		t.Error("a clone of a closed handle works")
 	}
 	third.Send(2, heartbeat(9, 2, 3))
-	within(t, "the last clone still sends", func() bool { return len(b.rec.received()) == 1 })
+	poll.Until(t, bound, "the last clone still sends", func() bool { return len(b.rec.received()) == 1 })
 	if got := b.rec.received()[0].Group; got != 9 {
 		t.Errorf("received group %d: a closed handle sent", got)
 	}
@@ -100,7 +101,7 @@ func TestTwoNodeMessagePassing(t *testing.T) {
 		b.cl.Send(1, e)
 	}
 	for _, n := range []*testNode{a, b} {
-		within(t, "everything arrives", func() bool { return len(n.rec.received()) == len(want) })
+		poll.Until(t, bound, "everything arrives", func() bool { return len(n.rec.received()) == len(want) })
 		other := 3 - n.cfg.NodeID
 		if from := n.rec.froms; slices.ContainsFunc(from, func(id int32) bool { return id != other }) {
 			t.Errorf("node %d: messages from %v", n.cfg.NodeID, from)
@@ -136,7 +137,7 @@ func TestLargeEntriesPass(t *testing.T) {
 	a.connect(b)
 	data := bytes.Repeat([]byte("0123456789abcdef"), 1<<20)
 	a.cl.Send(2, appendMsg(4, 2, 7, data))
-	within(t, "16 MiB arrive", func() bool { return len(b.rec.received()) == 1 })
+	poll.Until(t, bound, "16 MiB arrive", func() bool { return len(b.rec.received()) == 1 })
 	if got := b.rec.received()[0].Raft.Entries[0].Data; !bytes.Equal(got, data) {
 		t.Fatal("they arrived changed")
 	}
@@ -149,9 +150,9 @@ func TestMessageThatCannotBeSentIsReported(t *testing.T) {
 	local := heartbeat(5, 2, 1)
 	local.Raft.Type = raftpb.MsgStorageAppend
 	a.cl.Send(2, local)
-	within(t, "both are reported", func() bool { return len(a.rec.dropped()) == 2 })
+	poll.Until(t, bound, "both are reported", func() bool { return len(a.rec.dropped()) == 2 })
 	a.cl.Send(2, heartbeat(6, 2, 1))
-	within(t, "the stream survives", func() bool { return len(b.rec.received()) == 1 })
+	poll.Until(t, bound, "the stream survives", func() bool { return len(b.rec.received()) == 1 })
 }
 
 // Concurrent senders must not reorder the messages of one goroutine.
@@ -176,7 +177,7 @@ func TestConcurrentSendsKeepOrder(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	within(t, "everything arrives", func() bool {
+	poll.Until(t, bound, "everything arrives", func() bool {
 		b.rec.mu.Lock()
 		defer b.rec.mu.Unlock()
 		return len(b.rec.envs) == senders*each
@@ -199,18 +200,18 @@ func TestSendFailuresAreReported(t *testing.T) {
 	a, b := newNode(t, 1), newNode(t, 2).started()
 	a.connect(b)
 	a.cl.Send(2, appendMsg(1, 22, 5, []byte("x")))
-	within(t, "it arrives", func() bool { return len(b.rec.received()) == 1 })
+	poll.Until(t, bound, "it arrives", func() bool { return len(b.rec.received()) == 1 })
 	b.srv.Close()
 	// The connection broke, and group 1's message may not have arrived.
-	within(t, "what was in flight is reported", func() bool { return slices.Contains(a.rec.dropped(), drop{2, 1, 22, false}) })
-	within(t, "down", func() bool { return !a.cl.Connected(2) })
+	poll.Until(t, bound, "what was in flight is reported", func() bool { return slices.Contains(a.rec.dropped(), drop{2, 1, 22, false}) })
+	poll.Until(t, bound, "down", func() bool { return !a.cl.Connected(2) })
 	for range 3 {
 		a.cl.Send(2, appendMsg(2, 23, 5))
 		a.cl.Send(2, snapMsg(3, 24))
 		a.cl.Send(2, heartbeat(4, 25, 1))
 	}
 	for _, d := range []drop{{2, 2, 23, false}, {2, 3, 24, true}, {2, 4, 25, false}} {
-		within(t, fmt.Sprintf("%v is reported", d), func() bool { return slices.Contains(a.rec.dropped(), d) })
+		poll.Until(t, bound, fmt.Sprintf("%v is reported", d), func() bool { return slices.Contains(a.rec.dropped(), d) })
 	}
 }
 
@@ -224,7 +225,7 @@ func TestPeerAddressRegisteredLate(t *testing.T) {
 	}
 	a.cl.Send(2, snapMsg(1, 22))
 	want := []drop{{2, 1, 22, false}, {2, 1, 22, true}}
-	within(t, "the loss is reported, so that raft sends again", func() bool { return len(a.rec.dropped()) >= len(want) })
+	poll.Until(t, bound, "the loss is reported, so that raft sends again", func() bool { return len(a.rec.dropped()) >= len(want) })
 	if got := a.rec.dropped(); !reflect.DeepEqual(got, want) {
 		t.Fatalf("reported %v, want %v", got, want)
 	}
@@ -232,7 +233,7 @@ func TestPeerAddressRegisteredLate(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.cl.Send(2, appendMsg(1, 22, 5)) // at once: the message waits for the first connection
-	within(t, "it arrives once the address is known", func() bool { return len(b.rec.received()) == 1 })
+	poll.Until(t, bound, "it arrives once the address is known", func() bool { return len(b.rec.received()) == 1 })
 }
 
 // A peer that can't be reached does not keep a node from starting.
@@ -245,7 +246,7 @@ func TestAbsentPeerAtStartIsNormal(t *testing.T) {
 		t.Fatalf("an absent peer is an error: %v", err)
 	}
 	var dials int
-	within(t, "several attempts", func() bool {
+	poll.Every(time.Millisecond).For(bound).Until(t, "several attempts", func() bool {
 		dials++
 		s := a.cl.peerStates()[0]
 		return dials > 300 && s.lastError != "" && !s.connected
@@ -258,7 +259,7 @@ func TestAbsentPeerAtStartIsNormal(t *testing.T) {
 	b.started()
 	a.awaitUp(2)
 	a.cl.Send(2, heartbeat(1, 2, 3))
-	within(t, "a message arrives", func() bool { return len(b.rec.received()) == 1 })
+	poll.Until(t, bound, "a message arrives", func() bool { return len(b.rec.received()) == 1 })
 }
 
 // Until Start the server answers nothing. From then on it answers everything.
@@ -268,7 +269,7 @@ func TestServiceAnswersOnceStarted(t *testing.T) {
 	if err := a.cl.AddPeer(2, b.addr()); err != nil {
 		t.Fatal(err)
 	}
-	within(t, "an attempt fails", func() bool { return a.cl.peerStates()[0].lastError != "" })
+	poll.Until(t, bound, "an attempt fails", func() bool { return a.cl.peerStates()[0].lastError != "" })
 	if a.cl.Connected(2) {
 		t.Fatal("connected to a server that was not started")
 	}
@@ -302,7 +303,7 @@ func TestIdleConnectionsSurvive(t *testing.T) {
 	}
 	a.cl.Send(2, heartbeat(1, 2, 3))
 	a.cl.Send(2, appendMsg(1, 2, 3))
-	within(t, "both streams still work", func() bool { return len(b.rec.received()) == 2 })
+	poll.Until(t, bound, "both streams still work", func() bool { return len(b.rec.received()) == 2 })
 	if n := dials.Load(); n != 3 || a.rec.history() != "up 2" { // connect waits for all three
 		t.Errorf("%d connections, history %q", n, a.rec.history())
 	}
@@ -314,11 +315,11 @@ func TestReconnectAfterServerRestart(t *testing.T) {
 	a.connect(b)
 	for round := range 3 {
 		a.cl.Send(2, heartbeat(uint64(round+1), 2, 3))
-		within(t, "a message arrives", func() bool { return len(b.rec.received()) == round+1 })
+		poll.Until(t, bound, "a message arrives", func() bool { return len(b.rec.received()) == round+1 })
 		if err := b.srv.Close(); err != nil {
 			t.Fatal(err)
 		}
-		within(t, "down", func() bool { return !a.cl.Connected(2) })
+		poll.Until(t, bound, "down", func() bool { return !a.cl.Connected(2) })
 		b.newServer()
 		b.srv.Start()
 		a.awaitUp(2)
@@ -326,7 +327,7 @@ func TestReconnectAfterServerRestart(t *testing.T) {
 	// A server that is closing may take a connection once more, so there can be more than three
 	// losses.
 	losses := 0
-	within(t, "ups and downs alternate", func() bool {
+	poll.Until(t, bound, "ups and downs alternate", func() bool {
 		losses = strings.Count(a.rec.history(), "down 2")
 		return losses >= 3 && a.rec.history() == strings.Repeat("up 2, down 2, ", losses)+"up 2"
 	})
@@ -343,10 +344,10 @@ func TestPeerThatCallsIsDialledAtOnce(t *testing.T) {
 	if err := a.cl.AddPeer(2, addr); err != nil {
 		t.Fatal(err)
 	}
-	within(t, "the first attempt fails", func() bool { return a.cl.peerStates()[0].lastError != "" })
+	poll.Until(t, bound, "the first attempt fails", func() bool { return a.cl.peerStates()[0].lastError != "" })
 	b := newNode(t, 2, func(c *Config, _ *recorder) { c.Listen = addr }).started()
 	b.connect(a)
-	within(t, "dialled back, long before the backoff's half an hour at least", func() bool { return a.cl.Connected(2) })
+	poll.Until(t, bound, "dialled back, long before the backoff's half an hour at least", func() bool { return a.cl.Connected(2) })
 }
 
 // While nobody answers at a peer's address, the other one that is configured is tried, and the
@@ -360,11 +361,11 @@ func TestPeerIsFoundAtItsOtherAddress(t *testing.T) {
 	}
 	a.awaitUp(2)
 	a.cl.Send(2, heartbeat(1, 2, 3))
-	within(t, "the peer gets a message", func() bool { return len(b.rec.received()) == 1 })
+	poll.Until(t, bound, "the peer gets a message", func() bool { return len(b.rec.received()) == 1 })
 	if err := b.srv.Close(); err != nil {
 		t.Fatal(err)
 	}
-	within(t, "it is gone", func() bool { return !a.cl.Connected(2) })
+	poll.Until(t, bound, "it is gone", func() bool { return !a.cl.Connected(2) })
 	newNode(t, 2, func(c *Config, _ *recorder) { c.Listen = own }).started()
 	a.awaitUp(2)
 }
@@ -380,8 +381,8 @@ func TestPeerWithNewAddressReplacesTheOld(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.cl.Send(2, heartbeat(1, 2, 3))
-	within(t, "the new address gets it", func() bool { return len(c.rec.received()) == 1 })
-	within(t, "events in order", func() bool { return a.rec.history() == "up 2, down 2, up 2" })
+	poll.Until(t, bound, "the new address gets it", func() bool { return len(c.rec.received()) == 1 })
+	poll.Until(t, bound, "events in order", func() bool { return a.rec.history() == "up 2, down 2, up 2" })
 	if n := len(b.rec.received()); n != 0 {
 		t.Errorf("the old address got %d messages", n)
 	}
@@ -415,13 +416,13 @@ func TestStalledPeerDoesNotBlockSend(t *testing.T) {
 		close(release)
 		t.Fatal("Send waits for a peer that takes nothing")
 	}
-	within(t, "the overflow is reported", func() bool { return len(a.rec.dropped()) >= 3 })
+	poll.Until(t, bound, "the overflow is reported", func() bool { return len(a.rec.dropped()) >= 3 })
 	s := a.cl.peerStates()[0]
 	if s.bulk.queuedBytes > 8<<20 || s.bulk.dropped == 0 {
 		t.Errorf("queue %d bytes, dropped %d", s.bulk.queuedBytes, s.bulk.dropped)
 	}
 	close(release)
-	within(t, "the rest arrives", func() bool {
+	poll.Until(t, bound, "the rest arrives", func() bool {
 		s := a.cl.peerStates()[0]
 		return uint64(len(b.rec.received())) == 300-s.bulk.dropped
 	})
@@ -446,7 +447,7 @@ func TestSilentListenerTimesOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.cl.Send(2, appendMsg(1, 2, 3))
-	within(t, "reported", func() bool { return slices.Equal(a.rec.dropped(), []drop{{2, 1, 2, false}}) })
+	poll.Until(t, bound, "reported", func() bool { return slices.Equal(a.rec.dropped(), []drop{{2, 1, 2, false}}) })
 }
 
 func TestRemovedPeersMessagesAreReported(t *testing.T) {
@@ -456,13 +457,13 @@ func TestRemovedPeersMessagesAreReported(t *testing.T) {
 	}
 	a.cl.Send(2, snapMsg(7, 8))
 	a.cl.RemovePeer(2)
-	within(t, "reported", func() bool { return slices.Contains(a.rec.dropped(), drop{2, 7, 8, true}) })
+	poll.Until(t, bound, "reported", func() bool { return slices.Contains(a.rec.dropped(), drop{2, 7, 8, true}) })
 }
 
 func TestCloseIsQuietAndFinal(t *testing.T) {
 	a, b := newNode(t, 1), newNode(t, 2).started()
 	a.connect(b)
-	within(t, "up", func() bool { return a.rec.history() == "up 2" })
+	poll.Until(t, bound, "up", func() bool { return a.rec.history() == "up 2" })
 	for i := range uint64(100) {
 		a.cl.Send(2, appendMsg(i+1, 2, 1, make([]byte, 1000)))
 	}

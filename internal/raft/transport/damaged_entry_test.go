@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // An entry was damaged in the sender's memory after its checksum was known, so the receiver refuses
@@ -43,17 +44,17 @@ func TestADamagedEntryDoesNotBlockAPeer(t *testing.T) {
 			return false
 		}
 	}
-	within(t, "a sound entry arrives", arrives(1, sound))
+	poll.Until(t, bound, "a sound entry arrives", arrives(1, sound))
 	if asked.Load() == 0 {
 		t.Error("the known checksum was not used")
 	}
-	within(t, "the damaged entry arrives", arrives(2, damaged))
+	poll.Until(t, bound, "the damaged entry arrives", arrives(2, damaged))
 	if len(b.log.lines("a peer sent a damaged frame")) == 0 {
 		t.Error("the peer took the damaged entry for a sound one at once")
 	}
-	within(t, "another group's entry arrives", arrives(3, sound))
+	poll.Until(t, bound, "another group's entry arrives", arrives(3, sound))
 
 	before := asked.Load()
 	c.Advance(recomputeChecksumsFor)
-	within(t, "known checksums are used again", func() bool { return arrives(4, sound)() && asked.Load() > before })
+	poll.Until(t, bound, "known checksums are used again", func() bool { return arrives(4, sound)() && asked.Load() > before })
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // closedSoon fails unless the server closes a connection on which nothing is sent any more.
@@ -56,5 +57,5 @@ func TestStrangersAtThePeerPortAreBounded(t *testing.T) {
 		t.Errorf("%d closed, %d lines in the log", refused, len(lines))
 	}
 	a.cl.Send(2, heartbeat(7, 2, 1))
-	within(t, "the peers still speak", func() bool { return len(b.rec.received()) > 0 })
+	poll.Until(t, bound, "the peers still speak", func() bool { return len(b.rec.received()) > 0 })
 }

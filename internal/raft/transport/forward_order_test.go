@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // sink is a stream that takes everything.
@@ -96,7 +97,7 @@ func TestForwardsStayInOrderWhenAPeerChanges(t *testing.T) {
 			if _, errs := o.wait(t, 1); !errors.Is(errs[0], ErrNotSent) {
 				t.Errorf("the second request was not refused: %v", errs[0])
 			}
-			within(t, "a request is answered", func() bool {
+			poll.Until(t, bound, "a request is answered", func() bool {
 				end := make(chan error, 1)
 				a.cl.Forward(2, 1, nil, func(_ []byte, err error) { end <- err })
 				return <-end == nil

@@ -31,6 +31,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/chronik-go/chronik/internal/raft/transport/peerpb"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // noFrames is the log message of a node that sends its frames through gRPC.
@@ -50,7 +51,7 @@ func arriveInOrder(t *testing.T, from, to *testNode) {
 		from.cl.Send(to.cfg.NodeID, appendMsg(7, 2, uint64(i), large[:n], []byte("small")))
 		from.cl.Send(to.cfg.NodeID, heartbeat(8, 2, uint64(i+1)))
 	}
-	within(t, "all messages arrive", func() bool { return len(to.rec.received()) == before+2*len(sizes) })
+	poll.Until(t, bound, "all messages arrive", func() bool { return len(to.rec.received()) == before+2*len(sizes) })
 	var appends, heartbeats int
 	for _, e := range to.rec.received()[before:] {
 		if e.Group == 8 {
@@ -142,7 +143,7 @@ func TestPeerBehindAProxyThatHoldsFramesBackIsNotConnected(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.cl.Send(2, appendMsg(1, 2, 3))
-	within(t, "the message is reported", func() bool { return slices.Equal(a.rec.dropped(), []drop{{2, 1, 2, false}}) })
+	poll.Until(t, bound, "the message is reported", func() bool { return slices.Equal(a.rec.dropped(), []drop{{2, 1, 2, false}}) })
 	if a.cl.Connected(2) || a.rec.history() != "" {
 		t.Errorf("connected: %v; history %q", a.cl.Connected(2), a.rec.history())
 	}
@@ -240,16 +241,16 @@ func TestFailureOfAConnectionForFramesIsNoticed(t *testing.T) {
 			b := newNode(t, 2).started()
 			a.connect(b)
 			a.cl.Send(2, appendMsg(1, 2, 3))
-			within(t, "it arrives", func() bool { return len(b.rec.received()) == 1 })
+			poll.Until(t, bound, "it arrives", func() bool { return len(b.rec.received()) == 1 })
 			fail(&net)
 			if net.swallow.Load() {
 				a.cl.Send(2, appendMsg(2, 2, 3))
-				within(t, "the loss is reported", func() bool { return slices.Contains(a.rec.dropped(), drop{2, 2, 2, false}) })
+				poll.Until(t, bound, "the loss is reported", func() bool { return slices.Contains(a.rec.dropped(), drop{2, 2, 2, false}) })
 			}
-			within(t, "what may be lost is reported", func() bool { return slices.Contains(a.rec.dropped(), drop{2, 1, 2, false}) })
-			within(t, "the peer is down", func() bool { return strings.HasPrefix(a.rec.history(), "up 2, down 2") })
+			poll.Until(t, bound, "what may be lost is reported", func() bool { return slices.Contains(a.rec.dropped(), drop{2, 1, 2, false}) })
+			poll.Until(t, bound, "the peer is down", func() bool { return strings.HasPrefix(a.rec.history(), "up 2, down 2") })
 			net.swallow.Store(false)
-			within(t, "messages arrive again", func() bool {
+			poll.Until(t, bound, "messages arrive again", func() bool {
 				a.cl.Send(2, appendMsg(9, 2, 3))
 				return slices.ContainsFunc(b.rec.received(), func(e Envelope) bool { return e.Group == 9 })
 			})
@@ -337,7 +338,7 @@ func TestOlderPeerSendsThroughGRPC(t *testing.T) {
 		t.Errorf("the server agrees: %v, %v", md, err)
 	}
 	sendRaw(t, s, heartbeat(4, 2, 3))
-	within(t, "the message arrives", func() bool { return len(b.rec.received()) == 1 })
+	poll.Until(t, bound, "the message arrives", func() bool { return len(b.rec.received()) == 1 })
 }
 
 // testAuthority issues certificates that name a node.
@@ -440,7 +441,7 @@ func TestConnectionForFramesIsCheckedLikeGRPCs(t *testing.T) {
 	defer conn.Close()
 	refused("a ticket that was used", node1, 2, ticket)
 	sendRaw(t, frameStream{stream, bufio.NewWriter(conn), conn}, heartbeat(4, 2, 3))
-	within(t, "a message arrives", func() bool { return len(b.rec.received()) == 1 })
+	poll.Until(t, bound, "a message arrives", func() bool { return len(b.rec.received()) == 1 })
 	end3()
 	if _, err := conn.Read(make([]byte, 1)); err == nil {
 		t.Error("the connection outlives its stream")

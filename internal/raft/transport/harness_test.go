@@ -16,6 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/freeport"
 	"github.com/chronik-go/chronik/internal/testutil/leaktest"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func TestMain(m *testing.M) {
@@ -24,16 +25,6 @@ func TestMain(m *testing.M) {
 }
 
 const bound = time.Minute // limit of every wait
-
-// within fails the test if cond does not become true in time.
-func within(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(bound); !cond(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %v: %s", bound, what)
-		}
-	}
-}
 
 type drop struct {
 	peer      int32
@@ -206,7 +197,7 @@ func (n *testNode) connect(to *testNode) {
 	}
 	n.awaitUp(to.cfg.NodeID)
 	p := n.cl.pool.peer(to.cfg.NodeID)
-	within(n.t, "its other streams stand", func() bool { return attached(p.bulk) && attached(p.control) && linked(p.forward) })
+	poll.Until(n.t, bound, "its other streams stand", func() bool { return attached(p.bulk) && attached(p.control) && linked(p.forward) })
 }
 
 func attached(o *outbox) bool {
@@ -223,7 +214,7 @@ func linked(f *forwardClient) bool {
 
 func (n *testNode) awaitUp(id int32) {
 	n.t.Helper()
-	within(n.t, fmt.Sprintf("node %d connects to %d", n.cfg.NodeID, id), func() bool { return n.cl.Connected(id) })
+	poll.Until(n.t, bound, fmt.Sprintf("node %d connects to %d", n.cfg.NodeID, id), func() bool { return n.cl.Connected(id) })
 }
 
 // absentAddr returns an address at which nothing listens. A test may listen there later, because

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/chronik-go/chronik/internal/raft/transport/peerpb"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // still stops a node's clock. Otherwise the log would repeat a line after ten seconds, and a test
@@ -29,13 +30,13 @@ func refusedBoth(t *testing.T, a, b *testNode, reason string) {
 		t.Fatal(err)
 	}
 	a.cl.Send(2, appendMsg(1, 2, 3))
-	within(t, "several attempts are refused", func() bool {
+	poll.Until(t, bound, "several attempts are refused", func() bool {
 		return len(a.log.lines(reason)) > 0 && len(b.log.lines(reason)) > 0 && a.cl.peerStates()[0].control.dropped+a.cl.peerStates()[0].bulk.dropped > 0
 	})
 	for range 5 { // further refusals are not logged
 		a.cl.Send(2, appendMsg(1, 2, 3))
 		before := a.cl.peerStates()[0].bulk.dropped
-		within(t, "another attempt", func() bool { return a.cl.peerStates()[0].bulk.dropped > before })
+		poll.Until(t, bound, "another attempt", func() bool { return a.cl.peerStates()[0].bulk.dropped > before })
 	}
 	for name, n := range map[string]*testNode{"caller": a, "server": b} {
 		if lines := n.log.lines("level=WARN", reason); len(lines) != 1 {
@@ -124,7 +125,7 @@ func TestCallerChecksTheAnswer(t *testing.T) {
 	if err := a.cl.AddPeer(2, b.addr()); err != nil {
 		t.Fatal(err)
 	}
-	within(t, "refused", func() bool { return len(a.log.lines("level=WARN", "the directory of node 2 was replaced")) == 1 })
+	poll.Until(t, bound, "refused", func() bool { return len(a.log.lines("level=WARN", "the directory of node 2 was replaced")) == 1 })
 	if a.cl.Connected(2) {
 		t.Error("connected")
 	}
@@ -172,7 +173,7 @@ func TestOnlyHelloBeforeTheClusterIsFormed(t *testing.T) {
 	if err := c.cl.AddPeer(2, b.addr()); err != nil {
 		t.Fatal(err)
 	}
-	within(t, "an attempt", func() bool { return strings.Contains(c.cl.peerStates()[0].lastError, "no cluster yet") })
+	poll.Until(t, bound, "an attempt", func() bool { return strings.Contains(c.cl.peerStates()[0].lastError, "no cluster yet") })
 	if a.cl.Connected(2) || c.cl.Connected(2) {
 		t.Fatal("a stream before the cluster was formed")
 	}
@@ -262,19 +263,19 @@ func TestSupersededStreamDeliversNothing(t *testing.T) {
 	old, closeOld := rawControl(t, b, 1)
 	defer closeOld()
 	sendRaw(t, old, heartbeat(1, 2, 1))
-	within(t, "the first stream delivers", func() bool { return len(b.rec.received()) == 1 })
+	poll.Until(t, bound, "the first stream delivers", func() bool { return len(b.rec.received()) == 1 })
 	other, closeOther := rawControl(t, b, 7) // a stream of another peer has no influence
 	defer closeOther()
 	latest, closeLatest := rawControl(t, b, 1)
 	defer closeLatest()
 	sendRaw(t, latest, heartbeat(1, 2, 2))
-	within(t, "the second one delivers", func() bool { return len(b.rec.received()) == 2 })
+	poll.Until(t, bound, "the second one delivers", func() bool { return len(b.rec.received()) == 2 })
 	if err := old.RecvMsg(&inFrame{}); status.Code(err) != codeSuperseded {
 		t.Errorf("the old stream ended with %v", err)
 	}
 	sendRaw(t, other, heartbeat(1, 2, 3))
 	sendRaw(t, latest, heartbeat(1, 2, 4))
-	within(t, "the others go on", func() bool { return len(b.rec.received()) == 4 })
+	poll.Until(t, bound, "the others go on", func() bool { return len(b.rec.received()) == 4 })
 }
 
 // A second process with the id of a running node has another directory. It ends none of that node's
@@ -358,7 +359,7 @@ func TestDamagedFrameEndsItsStreamOnly(t *testing.T) {
 		t.Errorf("the stream ended with %v", err)
 	}
 	a.cl.Send(2, heartbeat(4, 2, 3))
-	within(t, "others go on", func() bool { return len(b.rec.received()) == 1 })
+	poll.Until(t, bound, "others go on", func() bool { return len(b.rec.received()) == 1 })
 	if n := len(b.log.lines("level=WARN", "damaged frame", "peer=7")); n != 1 {
 		t.Errorf("logged %d times", n)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // http2Conn supports only the part of HTTP/2 that keepalive needs. With it a test can probe more
@@ -151,9 +152,9 @@ func TestAPeerThatVanishesIsNoticed(t *testing.T) {
 			}
 			a.awaitUp(2)
 			gone.Store(true)
-			within(t, "the peer is known to be down", func() bool { return !a.cl.Connected(2) })
+			poll.Until(t, bound, "the peer is known to be down", func() bool { return !a.cl.Connected(2) })
 			// On a busy machine the peer may have been reported as down and up again before.
-			within(t, "raft hears of it", func() bool { return strings.HasSuffix(a.rec.history(), "up 2, down 2") })
+			poll.Until(t, bound, "raft hears of it", func() bool { return strings.HasSuffix(a.rec.history(), "up 2, down 2") })
 		})
 	}
 }

@@ -14,6 +14,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func TestCall(t *testing.T) {
@@ -66,7 +68,7 @@ func TestCall(t *testing.T) {
 		t.Errorf("20 MiB: %d bytes, %v", len(got), err)
 	}
 	b.srv.Close()
-	within(t, "down", func() bool { return !a.cl.Connected(2) })
+	poll.Until(t, bound, "down", func() bool { return !a.cl.Connected(2) })
 	if _, err := a.cl.Call(t.Context(), 2, 1, nil); !errors.Is(err, ErrPeerDown) {
 		t.Errorf("peer down: %v", err)
 	}
@@ -141,7 +143,7 @@ func TestServerCloseWaitsForCallsInFlight(t *testing.T) {
 	<-inside
 	closed := make(chan error, 1)
 	go func() { closed <- b.srv.Close() }()
-	within(t, "the streams end", func() bool { return !a.cl.Connected(2) })
+	poll.Until(t, bound, "the streams end", func() bool { return !a.cl.Connected(2) })
 	if _, err := a.cl.Call(t.Context(), 2, 1, nil); !errors.Is(err, ErrPeerDown) {
 		t.Errorf("a new call is not refused as not handled: %v", err)
 	}
@@ -207,7 +209,7 @@ func (o *outcome) done(name string) func([]byte, error) {
 
 func (o *outcome) wait(t *testing.T, n int) ([]string, []error) {
 	t.Helper()
-	within(t, fmt.Sprintf("%d forwards end", n), func() bool {
+	poll.Until(t, bound, fmt.Sprintf("%d forwards end", n), func() bool {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		return len(o.ends) >= n
@@ -249,7 +251,7 @@ func TestForwardsAreHandledInOrder(t *testing.T) {
 	if len(got) != n || !slices.IsSorted(got) {
 		t.Fatalf("%d of %d handled, in order: %v", len(got), n, slices.IsSorted(got))
 	}
-	within(t, "nothing is outstanding", func() bool { return a.cl.peerStates()[0].forwardBytes == 0 })
+	poll.Until(t, bound, "nothing is outstanding", func() bool { return a.cl.peerStates()[0].forwardBytes == 0 })
 }
 
 func TestForwardAnswersComeInAnyOrder(t *testing.T) {
@@ -268,7 +270,7 @@ func TestForwardAnswersComeInAnyOrder(t *testing.T) {
 	for _, name := range []string{"a", "b", "c"} {
 		a.cl.Forward(2, 4, []byte(name), o.done(name))
 	}
-	within(t, "handled", func() bool { mu.Lock(); defer mu.Unlock(); return len(replies) == 3 })
+	poll.Until(t, bound, "handled", func() bool { mu.Lock(); defer mu.Unlock(); return len(replies) == 3 })
 	replies[2]([]byte("3"), nil)
 	o.wait(t, 1)
 	replies[0](nil, &RemoteError{Code: 6, Message: "not the leader"})
@@ -298,7 +300,7 @@ func TestForwardsOfABrokenStream(t *testing.T) {
 	for i := range n { // 60 MiB, far more than the flow-control windows allow
 		a.cl.Forward(2, 1, make([]byte, 1<<20), o.done(fmt.Sprint(i)))
 	}
-	within(t, "the stream fills", func() bool {
+	poll.Until(t, bound, "the stream fills", func() bool {
 		f := a.cl.pool.peer(2).forward
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -389,7 +391,7 @@ func TestForwardWithoutAnAnswerIsBounded(t *testing.T) {
 	b := newNode(t, 2, func(_ *Config, r *recorder) { r.onForward = func(int32, uint16, []byte, func([]byte, error)) {} }).started()
 	a.connect(b)
 	late := 0
-	within(t, "three forwards, each of which takes nearly all of the room, are given up", func() bool {
+	poll.Until(t, bound, "three forwards, each of which takes nearly all of the room, are given up", func() bool {
 		var o outcome
 		a.cl.Forward(2, 1, make([]byte, 900), o.done("x"))
 		_, errs := o.wait(t, 1)
@@ -441,7 +443,7 @@ func TestForwardServerBoundsWhatIsHandled(t *testing.T) {
 	for i := range n {
 		a.cl.Forward(2, 1, make([]byte, 1000), o.done(fmt.Sprint(i)))
 	}
-	within(t, "all are answered", func() bool {
+	poll.Until(t, bound, "all are answered", func() bool {
 		mu.Lock()
 		replies := held
 		held = nil

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // relay returns another address of a broker, and a function that closes it and its connections.
@@ -57,7 +59,7 @@ func TestConsumeEndsAfterItsBootstrapServerIsGone(t *testing.T) {
 	if err := begin(t, "x", "last").EndTransaction(t.Context(), kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if _, ends := logEnds(t, "t"); ends[0] != 2 {
 			return fmt.Errorf("no marker: the log ends at %d", ends[0])
 		}

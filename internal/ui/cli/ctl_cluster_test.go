@@ -9,6 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node/nodetest"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // The commands that show and change where partitions are, on a cluster of three.
@@ -60,7 +61,7 @@ func TestClusterFromTheCommandLine(t *testing.T) {
 		t.Errorf("two of six partitions should go to the empty node:\n%s", plan)
 	}
 	must(t, "", "cluster", "balance", "--resume")
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if n := held(); n != 2 {
 			return fmt.Errorf("the node that takes part again holds %d replicas", n)
 		}
@@ -79,7 +80,7 @@ func TestClusterFromTheCommandLine(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		code, out, errs := chronik(t, "", "cluster", "status")
 		if code == 0 || !strings.Contains(out, "the cluster's metadata has no leader") || !strings.Contains(out, "node 3") {
 			return fmt.Errorf("code %d: %s%s", code, out, errs)
@@ -105,7 +106,7 @@ func TestADrainWaitsForTheVote(t *testing.T) {
 	if err := nodes[0].Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if code, _, errs := chronik(t, "", "cluster", "remove", "1", "--execute"); code != 0 {
 			return fmt.Errorf("remove: %s", errs)
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func TestCommandsWaitAtTheConnectionLimitAndNameIt(t *testing.T) {
@@ -20,7 +21,7 @@ func TestCommandsWaitAtTheConnectionLimitAndNameIt(t *testing.T) {
 		}
 		defer conn.Close()
 	}
-	eventually(t, func() error { // on a busy machine the node may need longer than the timeout
+	poll.NoError(t, bound, func() error { // on a busy machine the node may need longer than the timeout
 		code, _, errs := chronik(t, "", "topic", "list", "--timeout", "500ms")
 		if code != 1 || strings.Contains(errs, "TLS") || !strings.Contains(errs, "within 500ms") || !strings.Contains(errs, "--max-connections-per-addr") {
 			return fmt.Errorf("code %d: %s", code, errs)

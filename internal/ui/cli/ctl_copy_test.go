@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // A partition that ends with a transaction's marker has no record before its end. New records of
@@ -41,7 +42,7 @@ func TestConsumeEndsWhileAnotherPartitionIsWritten(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if _, ends := logEnds(t, "t"); ends[1] != 2 {
 			return fmt.Errorf("no marker: the log ends at %d", ends[1])
 		}
@@ -76,7 +77,7 @@ func TestConsumeGivesUpBeforeAnEndThatItCannotReach(t *testing.T) {
 	}
 	flip(t, files[0], 500)
 	defer closeLeft(t, openLeft(t, dir))
-	eventually(t, func() error { // on a busy machine, the short timeout can end an earlier step
+	poll.NoError(t, bound, func() error { // on a busy machine, the short timeout can end an earlier step
 		code, _, errs := chronik(t, "", "consume", "t", "--until-end", "--timeout", "1s")
 		if code != 1 || !strings.Contains(errs, "t-0 at offset 0: KAFKA_STORAGE_ERROR") {
 			return fmt.Errorf("code %d, %s", code, errs)
@@ -173,7 +174,7 @@ func TestConsumeNotesDeletedRecordsThatAProbeHasSeen(t *testing.T) {
 	if err := begin(t, "writer", "a").EndTransaction(t.Context(), kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if out := must(t, "", "consume", "t", "--until-end", "--isolation", "committed", "-f", "%o "); out != "0 1 " {
 			return fmt.Errorf("the marker is missing: read %q", out)
 		}

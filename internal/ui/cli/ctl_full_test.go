@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // The disk is full. The commands say so, and what to do.
@@ -23,7 +24,7 @@ func TestCommandsNameAFullDisk(t *testing.T) {
 	disk.SetCapacity(disk.Used() + 100<<20)
 	const full, remedy = "the disk of node 1 is full (", "Lower the retention of topics"
 	var errs string
-	eventually(t, func() error { // the node looks at its disk once a second
+	poll.NoError(t, bound, func() error { // the node looks at its disk once a second
 		var code int
 		if code, _, errs = chronik(t, "refused\n", "produce", "orders", "--timeout", "3s"); code == 0 {
 			return errors.New("the record was accepted")
@@ -49,7 +50,7 @@ func TestLowerRetentionFreesAFullDisk(t *testing.T) {
 	must(t, strings.Repeat(strings.Repeat("x", 9999)+"\n", 600), "produce", "big", "-z", "none")
 	disk.SetCapacity(disk.Used() + 100<<20)
 	must(t, "", "topic", "alter", "big", "--set", "retention.bytes=1MiB", "--set", "segment.bytes=1MiB", "--execute")
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if size := bytesBelow(disk, "/data/topics/big"); size > 3<<20 {
 			return fmt.Errorf("the topic takes %d bytes", size)
 		}
@@ -79,7 +80,7 @@ func TestCommandsForGroupsNameAFullDisk(t *testing.T) {
 	disk.SetCapacity(disk.Used() + 10<<20)
 	const full = "the disk of node 1 is full ("
 	var errs string
-	eventually(t, func() error { // the node looks at its disk once a second
+	poll.NoError(t, bound, func() error { // the node looks at its disk once a second
 		if _, _, errs = chronik(t, "", "group", "seek", "shop", "--to", "start", "--execute", "--timeout", "2s"); !strings.Contains(errs, full) {
 			return fmt.Errorf("seek says %q", errs)
 		}

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func TestConsumerGroupsFromTheCommandLine(t *testing.T) {
@@ -28,7 +30,7 @@ func TestConsumerGroupsFromTheCommandLine(t *testing.T) {
 	join := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	join.Group, join.MemberID, join.RebalanceTimeoutMillis, join.SubscribedTopicNames = "app", "me", 10_000, []string{"a"}
 	join.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-	eventually(t, func() error { // the coordinator may answer that it is loading (14)
+	poll.NoError(t, bound, func() error { // the coordinator may answer that it is loading (14)
 		resp, err := join.RequestWith(ctx, c)
 		if err != nil {
 			return err
@@ -71,7 +73,7 @@ func TestLagIsUnknownUntilAConsumerCommits(t *testing.T) {
 	defer c.Close()
 	shows := func(lag string) {
 		t.Helper()
-		eventually(t, func() error {
+		poll.NoError(t, bound, func() error {
 			_, described, _ := chronik(t, "", "group", "describe", "app")
 			_, listed, _ := chronik(t, "", "group", "lag")
 			if !strings.Contains(described, "lag "+lag+"\n") || !strings.HasSuffix(listed, " "+lag+"\n") {
@@ -82,7 +84,7 @@ func TestLagIsUnknownUntilAConsumerCommits(t *testing.T) {
 	}
 	shows("unknown")
 	for offset, lag := range []string{"2", "1", "0"} {
-		eventually(t, func() error {
+		poll.NoError(t, bound, func() error {
 			return c.CommitRecords(t.Context(), &kgo.Record{Topic: "a", Partition: 1, Offset: int64(offset), LeaderEpoch: -1})
 		})
 		shows(lag)

@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node/nodetest"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // answers runs a command, which must end with the code and print the text, apart from its spacing.
@@ -158,7 +159,7 @@ func TestTheStatusNamesEachReasonForWhichLettersWait(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		_, out, _ := chronik(t, "", "cluster", "status")
 		if !strings.Contains(out, `of t-1 (topic "dlq.a"`) || !strings.Contains(out, `of t-1 (topic "dlq.b"`) {
 			return errors.New(out)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/node/nodetest"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // three starts three nodes in this process, and sets their addresses for the commands.
@@ -68,20 +69,20 @@ func TestReassignFromTheCommandLine(t *testing.T) {
 	}
 	// A node that was busy learns of the move slightly later, and sizes are unknown until every
 	// node has answered.
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if status(); len(rows) != 1 || rows[0].Topic != "m" || !slices.Equal(rows[0].Adding, []int32{unused}) ||
 			!slices.Equal(rows[0].Removing, had[:1]) || rows[0].Bytes < 4<<20 {
 			return fmt.Errorf("moving: %+v", rows)
 		}
 		return nil
 	})
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if table := must(t, "", "reassign", "status"); !strings.Contains(table, "% of 4.") {
 			return fmt.Errorf("status:\n%s", table)
 		}
 		return nil
 	})
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if describe(); len(described[0].Configs) != 2 {
 			return fmt.Errorf("configs of a throttled topic: %+v", described[0].Configs)
 		}
@@ -91,7 +92,7 @@ func TestReassignFromTheCommandLine(t *testing.T) {
 	if _, _, errs := chronik(t, "", "reassign", "cancel"); !strings.Contains(errs, "1 reassignments cancelled") {
 		t.Errorf("cancel: %s", errs)
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if status(); len(rows) != 0 {
 			return fmt.Errorf("cancelled and still moving: %+v", rows)
 		}
@@ -105,7 +106,7 @@ func TestReassignFromTheCommandLine(t *testing.T) {
 	if code != 0 || !strings.Contains(errs, "0 still moving") || !strings.Contains(errs, "replication is not throttled") {
 		t.Fatalf("code %d: %s", code, errs)
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if describe(); len(described[0].Configs) != 0 || !slices.Contains(described[0].Partitions[0].Replicas, unused) {
 			return fmt.Errorf("after the move: %+v", described)
 		}
@@ -130,7 +131,7 @@ func TestAMoveWithAnotherTarget(t *testing.T) {
 	must(t, "", "reassign", "start", "--topic", "m", "--replicas", "3", "--throttle", "1KiB")
 	must(t, "", "reassign", "start", "--topic", "m", "--replicas", "2", "--throttle", "1KiB")
 	must(t, "", "cluster", "drain", "3")
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		var plan struct{ Partitions []struct{ Replicas []int32 } }
 		err := json.Unmarshal([]byte(must(t, "", "reassign", "plan", "m")), &plan)
 		if err != nil || len(plan.Partitions[0].Replicas) != 1 {

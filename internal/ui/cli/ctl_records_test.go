@@ -17,6 +17,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // windows returns a text as Windows saves it: in UTF-16 with a byte-order mark.
@@ -276,7 +277,7 @@ func TestProduceStopsWhileItWaitsForInput(t *testing.T) {
 	if _, err := in.Write([]byte("one\n")); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if _, ends := logEnds(t, "p"); ends[0] != 1 {
 			return fmt.Errorf("%d records", ends[0])
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func TestEveryRestoreWarnsBeforeRetentionDeletesItsRecords(t *testing.T) {
@@ -43,7 +44,7 @@ func TestEveryRestoreWarnsBeforeRetentionDeletesItsRecords(t *testing.T) {
 	rehearsal := slices.Concat(fresh, []string{"--remote-url=file://" + t.TempDir(), "--restore-from=" + bucket})
 	checks := func(want int, args []string, more ...string) {
 		t.Helper()
-		eventually(t, func() error { // The newest state is saved at intervals.
+		poll.NoError(t, bound, func() error { // The newest state is saved at intervals.
 			code, _, errs := check(slices.Concat(args, more)...)
 			if code != 0 || strings.Count(errs, expires) != want || strings.Contains(errs, "could not check") {
 				return fmt.Errorf("%v: code %d, want %d topics:\n%s", more, code, want, errs)
@@ -124,7 +125,7 @@ func TestAnInterruptedPreviewRestoresNothing(t *testing.T) {
 	var requests atomic.Int32
 	singleBehindFilter(t, kmsg.IncrementalAlterConfigs, func([]byte) bool { return requests.Add(1) > 1 })
 	p := run(t, bins.chronik, "topic", "restore", "t", "--from", "b", "--timeout", bound.String())
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if requests.Load() == 0 {
 			return errors.New("the preview has not begun")
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // The status lists five problems, and the first restore alone has more.
@@ -44,7 +45,7 @@ func TestARestoreReportsItsOwnLossAmongMany(t *testing.T) {
 		}
 	}
 	origin, _, _ := strings.Cut(strings.TrimPrefix(objects[0], dir+"/"), "/0/")
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		_, out, _ := chronik(t, "", "cluster", "status")
 		for _, want := range []string{"and 7 more", "6 of first, 6 of second", "missing in its origin " + origin} {
 			if !strings.Contains(out, want) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // filterRequests passes a client's requests to a broker until the client leaves. It drops the
@@ -94,7 +95,7 @@ func TestConsumeGivesUpIfFetchesGetNoAnswer(t *testing.T) {
 	singleBehindFilter(t, kmsg.Fetch, func([]byte) bool { return false })
 	must(t, "", "topic", "create", "t", "-p", "1")
 	must(t, "a\n", "produce", "t")
-	eventually(t, func() error { // a slow machine may run out of time before the first fetch
+	poll.NoError(t, bound, func() error { // a slow machine may run out of time before the first fetch
 		var errs strings.Builder
 		ended := make(chan int, 1)
 		go func() {

@@ -21,6 +21,7 @@ import (
 	"github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // single starts a node in this process, and sets its address for the commands. It returns the
@@ -220,7 +221,7 @@ func TestUntilEndEndsWithoutALastRecord(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if out := must(t, "", "consume", "c", "--until-end"); out != "stays\n" {
 			return fmt.Errorf("not compacted yet: %q", out)
 		}
@@ -305,7 +306,7 @@ func TestConsumingAsAGroupCommits(t *testing.T) {
 		t.Errorf("after seek: %q", out)
 	}
 	for _, c := range []struct{ command, prefix, want string }{{"group", "read", "readers\n"}, {"topic", "", "c\n"}} {
-		eventually(t, func() error { // the completion in a shell does not wait long, and the machine may be busy
+		poll.NoError(t, bound, func() error { // the completion in a shell does not wait long, and the machine may be busy
 			if out := must(t, "", "__complete", c.command, "describe", c.prefix); !strings.Contains(out, c.want) {
 				return fmt.Errorf("completion: %q", out)
 			}
@@ -342,7 +343,7 @@ func describeGroup(t *testing.T, name string) groupTable {
 // when its session ends.
 func emptied(t *testing.T, name string) (d groupTable) {
 	t.Helper()
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if d = describeGroup(t, name); d.State != "Empty" || len(d.Members) != 0 {
 			return fmt.Errorf("it has members: %+v", d)
 		}
@@ -379,7 +380,7 @@ func TestGroupsFromTheCommandLine(t *testing.T) {
 	must(t, "f\n", "produce", "g", "-p", "1")
 
 	var d groupTable
-	eventually(t, func() error { // the group may need more than one rebalance
+	poll.NoError(t, bound, func() error { // the group may need more than one rebalance
 		if d = describeGroup(t, "readers"); d.State != "Stable" {
 			return fmt.Errorf("%+v", d)
 		}

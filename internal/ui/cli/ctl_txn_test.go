@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // begin writes a record in a transaction, and leaves it open.
@@ -97,7 +99,7 @@ func TestConsumeSaysThatAnOpenTransactionHidesRecords(t *testing.T) {
 	if err := open.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if out, errs := read("--until-end"); out != "before\nopen\nbehind\n" || errs != "" {
 			return fmt.Errorf("read %q, with the notes %q", out, errs)
 		}
@@ -116,7 +118,7 @@ func TestConsumeCommitsTheMarkersBehindItsRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 		admin = kadm.NewClient(c)
-		eventually(t, func() error {
+		poll.NoError(t, bound, func() error {
 			if _, ends := logEnds(t, "t"); ends[0] != int64(2*i+2) {
 				return fmt.Errorf("no marker: the log ends at %d", ends[0])
 			}

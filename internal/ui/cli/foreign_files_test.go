@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // incidentalNames may be there before the first start. otherNames come later.
@@ -117,7 +119,7 @@ func TestForeignNamesAreNoDamageAndStayUntilTheirPartitionGoes(t *testing.T) {
 				}
 			}
 			must(t, "", "topic", "delete", "t", "--execute")
-			eventually(t, func() error {
+			poll.NoError(t, bound, func() error {
 				if _, err := os.Stat(partitions[0]); err == nil {
 					return errors.New("the deleted partition still has its directory")
 				}
@@ -134,7 +136,7 @@ func TestAForeignFolderIsNotTakenForADeletedTopic(t *testing.T) {
 	must(t, "", "topic", "create", "t", "-p", "4") // its logs have the ids 2 to 5
 	must(t, "", "topic", "delete", "t", "--execute")
 	awaitRemoval := func() {
-		eventually(t, func() error {
+		poll.NoError(t, bound, func() error {
 			if _, err := os.Stat(filepath.Join(dir, "topics", "t")); err == nil {
 				return errors.New("the deleted topic still has its directory")
 			}

@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // withDamagedLog returns the data directory of a crashed node. One record of the topic t has
@@ -93,7 +95,7 @@ func TestAStartKeepsTheRecordsBehindDamageInAnExtent(t *testing.T) {
 	must(t, "flushed\n", "produce", "t")
 	closeLeft(t, n)
 	n = openLeft(t, dir)
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		must(t, strings.Repeat(strings.Repeat("x", 600_000)+"\n", 8), "produce", "t")
 		if extents, _ := filepath.Glob(filepath.Join(dir, "wal", "*.lane")); len(extents) == 0 {
 			return errors.New("no extent")

@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // withBlocks starts a node whose topic t has six records. Each is a block, and three are a segment.
@@ -40,7 +41,7 @@ func segmentFile(dir string, base int, ext string) string {
 func asKilled(t *testing.T, dir string) string {
 	t.Helper()
 	killed := filepath.Join(t.TempDir(), "data")
-	eventually(t, func() error { // a file may be renamed during the copy
+	poll.NoError(t, bound, func() error { // a file may be renamed during the copy
 		return errors.Join(os.RemoveAll(killed), os.CopyFS(killed, os.DirFS(dir)))
 	})
 	return killed
@@ -191,7 +192,7 @@ func TestAFileThatTheNodeDeletesDuringVerifyIsNoDamage(t *testing.T) {
 	err := verifyDir(dir, &atFirstWrite{&out, func() { // the checkpoints have been read
 		n = openLeft(t, dir)
 		must(t, "", "topic", "trim", "t", "--partition", "0", "--before", "3", "--execute")
-		eventually(t, func() error {
+		poll.NoError(t, bound, func() error {
 			if _, err := os.Stat(segmentFile(dir, 0, ".log")); err == nil {
 				return errors.New("the file is still there")
 			}

@@ -24,6 +24,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/testutil/freeport"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 var bins struct{ server, chronik string }
@@ -140,21 +141,6 @@ func freePorts(t *testing.T, n int) int {
 	return ports[0]
 }
 
-func eventually(t *testing.T, cond func() error) {
-	t.Helper()
-	deadline := time.Now().Add(bound)
-	for {
-		err := cond()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-}
-
 // servers finds the processes with a data directory below dir by their command lines. It returns
 // the pids by node id.
 func servers(t *testing.T, dir string) map[int]int {
@@ -230,7 +216,7 @@ func TestClusterUp(t *testing.T) {
 	if got := p.line(); !regexp.MustCompile(`^node 2 ended \(signal: killed\); starting it again in \d+ms \(see .*node-2/server\.log\)\n$`).MatchString(got) {
 		t.Errorf("after kill -9: %q", got)
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		after := servers(t, dir)
 		if after[2] == 0 || after[2] == before[2] || after[1] != before[1] || after[3] != before[3] {
 			return fmt.Errorf("processes %v became %v", before, after)
@@ -286,7 +272,7 @@ func TestClusterUpKilledTakesItsServersWithIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-p.done
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		if left := servers(t, dir); len(left) > 0 {
 			return fmt.Errorf("left: %v", left)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/testutil/docpage"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // page types the commands of a page of the manual, in the order in which the page has them.
@@ -104,7 +105,7 @@ func TestCommandsThatCloseANode(t *testing.T) {
 	if err := server.cmd.Process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() error {
+	poll.NoError(t, bound, func() error {
 		_, err := p.typed("chronik topic describe numbers --timeout 5s\n")
 		return err
 	})

@@ -69,7 +69,7 @@ func (e env) group(ctx context.Context) (_ string, err error) {
 	// step waits for the assignment, and for every line that was written until then, from whichever
 	// member.
 	step := func(written int, owned ...int) error {
-		return await(ctx, func() error {
+		return poller.Retry(ctx, func() error {
 			seen := map[string]bool{}
 			var have []int
 			all := a.out.String()
@@ -163,7 +163,7 @@ func (e env) commit(ctx context.Context) (string, error) {
 // query asks for offsets: -2 the earliest, -1 the latest, else by time.
 func (e env) query(ctx context.Context, topic string, at ...int64) (map[int64]int64, error) {
 	got := map[int64]int64{}
-	return got, await(ctx, func() error {
+	return got, poller.Retry(ctx, func() error {
 		for _, t := range at {
 			out, err := e.read(ctx, "-Q", "-t", fmt.Sprintf("%s:0:%d", topic, t))
 			if err != nil {
@@ -221,7 +221,7 @@ func (e env) seekTime(ctx context.Context) (string, error) {
 }
 
 func (e env) admin(ctx context.Context) (string, error) {
-	return "no admin requests except for describing the cluster", await(ctx, func() error {
+	return "no admin requests except for describing the cluster", poller.Retry(ctx, func() error {
 		m, err := e.list(ctx, e.topic("main"))
 		if err == nil && (len(m.Brokers) < 2 || m.Topics[0].Partitions[0].Leader < 1) {
 			err = fmt.Errorf("no brokers or no leader: %+v", m)

@@ -73,7 +73,7 @@ func (e env) session(ctx context.Context) (string, error) {
 		return "", err
 	}
 	want := lines(0, in.n)
-	return "", await(ctx, func() error { return equal(out.String(), want) })
+	return "", poller.Retry(ctx, func() error { return equal(out.String(), want) })
 }
 
 // feed is the input of a kcat that writes for a while: a line every few milliseconds, until over

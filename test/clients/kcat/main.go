@@ -21,6 +21,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 type env struct {
@@ -163,20 +165,8 @@ func (e env) list(ctx context.Context, topic string) (metadata, error) {
 	return m, err
 }
 
-// await asks again until there is no error: leaders move.
-func await(ctx context.Context, ask func() error) error {
-	for {
-		err := ask()
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-ctx.Done():
-			return errors.Join(err, ctx.Err())
-		}
-	}
-}
+// poller repeats requests, because leaders move.
+var poller = poll.Every(200 * time.Millisecond)
 
 // topics returns the topics that a group reads: of kcat's topics each has the broker's default
 // number of partitions, one.
@@ -193,7 +183,7 @@ func (e env) createTopic(ctx context.Context) (string, error) {
 		if err := e.write(ctx, t, "none", strings.NewReader(lines(0, 100))); err != nil {
 			return "", err
 		}
-		err := await(ctx, func() error {
+		err := poller.Retry(ctx, func() error {
 			m, err := e.list(ctx, t)
 			if err != nil {
 				return err

@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // bound is the time for a case. It is only used up if something is wrong.
@@ -115,18 +117,13 @@ func try(name string, clients []*client, do func(context.Context) error) {
 
 // await repeats f until it succeeds.
 func await(ctx context.Context, f func() error) error {
-	for try := 1; ; try++ {
+	tries := 0
+	return poll.Every(100*time.Millisecond).Retry(ctx, func() error {
 		err := f()
-		if err == nil {
-			return nil
-		}
-		if try%50 == 0 {
+		tries++
+		if err != nil && tries%50 == 0 {
 			log.Println("waiting:", err)
 		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%w: %w", context.Cause(ctx), err)
-		case <-time.After(100 * time.Millisecond):
-		}
-	}
+		return err
+	})
 }

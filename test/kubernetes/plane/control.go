@@ -15,6 +15,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 const (
@@ -64,7 +66,7 @@ func startControlPlane(ctx context.Context, dir string) (*apiClient, error) {
 		return nil, err
 	}
 	var api *apiClient
-	if err := await(ctx, func() (err error) {
+	if err := startupPoller.Retry(ctx, func() (err error) {
 		if api, err = newAPIClient(filepath.Join(dir, certificateFile), token); err != nil {
 			return err
 		}
@@ -75,7 +77,7 @@ func startControlPlane(ctx context.Context, dir string) (*apiClient, error) {
 	if err := startComponents(dir, controllerManager, scheduler); err != nil {
 		return nil, err
 	}
-	return api, await(ctx, func() error { return api.get("/api/v1/namespaces/default/serviceaccounts/default", nil) })
+	return api, startupPoller.Retry(ctx, func() error { return api.get("/api/v1/namespaces/default/serviceaccounts/default", nil) })
 }
 
 // startComponents starts programs, and ends the plane if one of them ends.
@@ -94,12 +96,5 @@ func startComponents(dir string, lines ...string) error {
 	return nil
 }
 
-func await(ctx context.Context, try func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
-	defer cancel()
-	for {
-		if err := try(); err == nil || !sleep(ctx, time.Second) {
-			return err
-		}
-	}
-}
+// startupPoller waits for the control plane to start.
+var startupPoller = poll.Every(time.Second).For(5 * time.Minute)
