@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -54,7 +53,7 @@ func (l *lab) startCluster(ctx context.Context, hosts []int, wrapper ...string) 
 		c.Nodes = append(c.Nodes, n)
 	}
 	var err error
-	c.client, err = kgo.NewClient(kgo.SeedBrokers(c.Brokers()...), kgo.MetadataMinAge(50*time.Millisecond))
+	c.client, err = c.NewClient()
 	if err != nil {
 		return nil, err
 	}

@@ -88,7 +88,7 @@ func startCluster(ctx context.Context, bin, dir, peer string) (*cluster, error) 
 			return nil, err
 		}
 	}
-	cl, err := kgo.NewClient(kgo.SeedBrokers(nodes.Brokers()...), kgo.MetadataMinAge(20*time.Millisecond))
+	cl, err := nodes.NewClient(kgo.MetadataMinAge(20 * time.Millisecond))
 	if err != nil {
 		nodes.Stop()
 		return nil, err

@@ -13,7 +13,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/test/harness"
@@ -53,30 +52,13 @@ type cluster struct {
 
 func startCluster(t *testing.T, n int, flags ...string) *cluster {
 	t.Helper()
-	c, err := harness.New(serverBinary, t.TempDir(), n, flags...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			for _, node := range c.Nodes {
-				t.Logf("node %d:\n%s", node.ID, node.Tail())
-			}
-		}
-		c.Stop()
-	})
-	within(t, c.Start)
-	cl, err := kgo.NewClient(kgo.SeedBrokers(c.Brokers()...), kgo.MetadataMinAge(50*time.Millisecond))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(cl.Close)
-	return &cluster{Cluster: c, admin: kadm.NewClient(cl)}
+	c := harness.StartForTest(t, bound, serverBinary, n, flags...)
+	return &cluster{Cluster: c, admin: kadm.NewClient(c.ClientForTest(t))}
 }
 
 func (c *cluster) createTopic(t *testing.T, name string, partitions int32) {
 	t.Helper()
-	within(t, func(ctx context.Context) error {
+	harness.Within(t, bound, func(ctx context.Context) error {
 		for {
 			_, err := c.admin.CreateTopic(ctx, partitions, 3, nil, name)
 			if err == nil || errors.Is(err, kerr.TopicAlreadyExists) || ctx.Err() != nil { // it exists if an earlier answer was late
@@ -91,23 +73,13 @@ func (c *cluster) createTopic(t *testing.T, name string, partitions int32) {
 	})
 }
 
-// within runs f, and stops it when the time is up.
-func within(t *testing.T, f func(context.Context) error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), bound)
-	defer cancel()
-	if err := f(ctx); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // restart starts a node that has ended, and waits until it is ready.
 func (c *cluster) restart(t *testing.T, n *harness.Node) {
 	t.Helper()
 	if err := n.Start(); err != nil {
 		t.Fatal(err)
 	}
-	within(t, n.AwaitReady)
+	harness.Within(t, bound, n.AwaitReady)
 }
 
 // leader waits until a running node leads the partition.
@@ -153,15 +125,15 @@ func startLoad(t *testing.T) *load {
 // progress waits for n more acknowledged records.
 func (l *load) progress(t *testing.T, n int) {
 	t.Helper()
-	within(t, func(ctx context.Context) error { return l.ledger.Await(ctx, n) })
+	harness.Within(t, bound, func(ctx context.Context) error { return l.ledger.Await(ctx, n) })
 }
 
 // finish stops the load and checks every acknowledged record: it is there once, at its offset, in
 // order, and with the same bytes on all nodes.
 func (l *load) finish(t *testing.T) {
 	t.Helper()
-	within(t, l.ledger.AwaitEach)
-	within(t, l.writer.Stop)
+	harness.Within(t, bound, l.ledger.AwaitEach)
+	harness.Within(t, bound, l.writer.Stop)
 	totals := l.ledger.Totals()
 	t.Logf("%d records acknowledged, %d of unknown fate; longest gap of a partition %v", totals.Acked, totals.Unknown, totals.LongestGap)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*bound)
@@ -176,7 +148,7 @@ func (l *load) finish(t *testing.T) {
 			replicas[tp] = append(replicas[tp], n.Dir)
 		}
 	}
-	within(t, func(ctx context.Context) error { return oracle.SameSegments(ctx, replicas) })
+	harness.Within(t, bound, func(ctx context.Context) error { return oracle.SameSegments(ctx, replicas) })
 }
 
 // TestLeaderKilledDuringProduceLosesNoAckedRecord kills the leader of a partition again and again
@@ -205,7 +177,7 @@ func TestWholeClusterKilled(t *testing.T) {
 		for _, n := range l.Nodes {
 			n.Kill()
 		}
-		within(t, l.Start)
+		harness.Within(t, bound, l.Start)
 		l.progress(t, 500)
 	}
 	l.finish(t)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/test/harness"
 	"github.com/chronik-go/chronik/test/oracle"
 )
 
@@ -68,7 +69,7 @@ func TestGroupMissesNothingWhileItsCoordinatorsAreKilled(t *testing.T) {
 			_, _, _ = g.Stop(ctx)
 		}
 	}()
-	within(t, func(ctx context.Context) error { return g.AwaitConsumed(ctx, 1) })
+	harness.Within(t, bound, func(ctx context.Context) error { return g.AwaitConsumed(ctx, 1) })
 	offsets := coord.PartitionOf(name, partitionsOf(t, c, group.Topic))
 	began := time.Now()
 	var died []int
@@ -181,7 +182,7 @@ func (p *producer) ends(t *testing.T, c *cluster, load consuming) map[oracle.TP]
 
 func partitionsOf(t *testing.T, c *cluster, topic string) (n int32) {
 	t.Helper()
-	within(t, func(ctx context.Context) error {
+	harness.Within(t, bound, func(ctx context.Context) error {
 		m, err := c.admin.Metadata(ctx, topic)
 		n = int32(len(m.Topics[topic].Partitions))
 		return err

@@ -30,7 +30,7 @@ func TestTransfersAreWholeWhateverDies(t *testing.T) {
 			_ = bank.Close(ctx)
 		}
 	}()
-	within(t, bank.AwaitEach)
+	harness.Within(t, bound, bank.AwaitEach)
 	for i := range cycles(t) {
 		var victim *harness.Node
 		if i%2 == 0 {
@@ -39,13 +39,13 @@ func TestTransfersAreWholeWhateverDies(t *testing.T) {
 			victim = c.coordinator(t, oracle.TellerID(i/2%tellers))
 		}
 		victim.Kill()
-		within(t, bank.AwaitEach)
+		harness.Within(t, bound, bank.AwaitEach)
 		c.restart(t, victim)
-		within(t, bank.AwaitEach)
+		harness.Within(t, bound, bank.AwaitEach)
 	}
 	closed = true
-	within(t, bank.Close)
-	within(t, func(ctx context.Context) error {
+	harness.Within(t, bound, bank.Close)
+	harness.Within(t, bound, func(ctx context.Context) error {
 		committed, uncertain, err := bank.Audit(ctx)
 		t.Logf("%d transfers committed, %d of unknown fate", committed, uncertain)
 		return err
@@ -55,7 +55,7 @@ func TestTransfersAreWholeWhateverDies(t *testing.T) {
 // coordinator waits until a running node coordinates the transactions of an id.
 func (c *cluster) coordinator(t *testing.T, id string) (found *harness.Node) {
 	t.Helper()
-	within(t, func(ctx context.Context) error {
+	harness.Within(t, bound, func(ctx context.Context) error {
 		for {
 			one, cancel := context.WithTimeout(ctx, 15*time.Second)
 			at := c.admin.FindTxnCoordinators(one, id)[id]

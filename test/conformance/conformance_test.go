@@ -3,7 +3,6 @@ package conformance
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -13,10 +12,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node"
-	"github.com/chronik-go/chronik/internal/testutil/freeport"
+	"github.com/chronik-go/chronik/internal/node/nodetest"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/test/harness"
 )
@@ -29,19 +27,7 @@ func chronik(t *testing.T, election time.Duration, edit ...func(*config.Node)) [
 
 func chroniks(t *testing.T, count int, election time.Duration, edit ...func(*config.Node)) []*node.Node {
 	t.Helper()
-	ports, err := freeport.Ports(count)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var peers config.Peers
-	for i, p := range ports {
-		peers = append(peers, config.Peer{ID: int32(i + 1), Addr: fmt.Sprintf("127.0.0.1:%d", p)})
-	}
-	var nodes []*node.Node
-	for _, p := range peers {
-		cfg := config.Default()
-		cfg.NodeID, cfg.Peers, cfg.RaftAddr = p.ID, peers, p.Addr
-		cfg.KafkaAddr, cfg.AdminAddr, cfg.DataDir = "127.0.0.1:0", "127.0.0.1:0", "/data"
+	return nodetest.Start(t, count, nil, func(cfg *config.Node) {
 		cfg.NumPartitions, cfg.AutoCreateTopics = 6, false
 		// The answers depend on who leads, so a busy machine must not cause elections. The tick
 		// stays short, because the leaders of a new topic are elected on a tick.
@@ -49,32 +35,10 @@ func chroniks(t *testing.T, count int, election time.Duration, edit ...func(*con
 		cfg.Kafka = map[string]string{"group.initial.rebalance.delay.ms": "0", "offsets.topic.replication.factor": "3",
 			"transaction.state.log.replication.factor": "3",
 			"log.segment.delete.delay.ms":              "500", "min.insync.replicas": "2", "group.share.min.record.lock.duration.ms": "1000"}
-		cfg.Limits.WALFileBytes, cfg.Limits.WALMaxBytes = 2*config.MaxBatchBytes, 4*config.MaxBatchBytes
 		for _, e := range edit {
 			e(cfg)
 		}
-		if err := cfg.Validate(); err != nil {
-			t.Fatal(err)
-		}
-		n, err := node.Open(node.Options{Config: cfg, FS: vfs.NewMem(uint64(p.ID)), Logger: slog.New(slog.DiscardHandler)})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() {
-			if err := closeNode(n); err != nil {
-				t.Error(err)
-			}
-		})
-		nodes = append(nodes, n)
-	}
-	for _, n := range nodes {
-		select {
-		case <-n.Ready():
-		case <-time.After(patience):
-			t.Fatal("a node is not ready")
-		}
-	}
-	return nodes
+	})
 }
 
 func closeNode(n *node.Node) error {

@@ -1,6 +1,7 @@
 package conformance
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/testutil/freeport"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
@@ -21,7 +23,14 @@ func TestSequencesAreAnsweredAsByKafka(t *testing.T) {
 	if dir == "" {
 		dir = filepath.Join("testdata", "sequences")
 	}
+	ports, err := freeport.Ports(1)
+	if err != nil {
+		t.Fatal(err)
+	}
 	node := chroniks(t, 1, patience/4, func(cfg *config.Node) {
+		// The node is a cluster of one with a Raft listener, not a standalone node.
+		cfg.NodeID, cfg.RaftAddr = 1, fmt.Sprintf("127.0.0.1:%d", ports[0])
+		cfg.Peers = config.Peers{{ID: cfg.NodeID, Addr: cfg.RaftAddr}}
 		for name, value := range map[string]string{"group.min.session.timeout.ms": "100", "group.consumer.min.session.timeout.ms": "100",
 			"group.consumer.min.heartbeat.interval.ms": "10", "min.insync.replicas": "1"} {
 			cfg.Kafka[name] = value

@@ -18,6 +18,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/chronik-go/chronik/internal/testutil/freeport"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 )
@@ -41,8 +43,8 @@ func BuildProgram(ctx context.Context, dir, name string) (string, error) {
 }
 
 // RunTests builds the server, passes its path to use, runs the tests of a package (a *testing.M),
-// and returns their exit code.
-func RunTests(m interface{ Run() int }, use func(bin string)) int {
+// and returns their exit code. Further programs of cmd are built into the server's directory.
+func RunTests(m interface{ Run() int }, use func(bin string), programs ...string) int {
 	dir, err := os.MkdirTemp("", "chronik-test")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -53,6 +55,12 @@ func RunTests(m interface{ Run() int }, use func(bin string)) int {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
+	}
+	for _, name := range programs {
+		if _, err := BuildProgram(context.Background(), dir, name); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			return 1
+		}
 	}
 	use(bin)
 	long.Together(4)
@@ -195,6 +203,13 @@ func (c *Cluster) Brokers() []string {
 		out = append(out, n.Kafka)
 	}
 	return out
+}
+
+// NewClient returns a Kafka client of the cluster that soon notices new leaders. The options override
+// its defaults.
+func (c *Cluster) NewClient(opts ...kgo.Opt) (*kgo.Client, error) {
+	defaults := []kgo.Opt{kgo.SeedBrokers(c.Brokers()...), kgo.MetadataMinAge(50 * time.Millisecond)}
+	return kgo.NewClient(append(defaults, opts...)...)
 }
 
 // Stop kills all nodes that still run, and waits for them.

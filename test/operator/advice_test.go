@@ -130,7 +130,7 @@ func TestAdviceForALostMajority(t *testing.T) {
 	if out, _ := c.shell("chronik cluster status"); regexp.MustCompile("cluster remove|rebuilt|--unclean").MatchString(out) {
 		t.Errorf("these remedies need the metadata:\n%s", out)
 	}
-	within(t, c.Node(1).Terminate)
+	harness.Within(t, bound, c.Node(1).Terminate)
 	c.follow(advice + " --execute")
 	c.bringUp(c.Node(1))
 	c.cured("no leader")
@@ -174,12 +174,12 @@ func TestAdviceForFilesOfAnotherUser(t *testing.T) {
 	n, wrapper := c.Node(3), filepath.Join(t.TempDir(), "server")
 	c.must(fmt.Sprintf(`printf '#!/bin/sh\nexec %s %s "$@"\n' >%s; chmod +x %[3]s`, unprivileged, serverBinary, wrapper))
 	n.Use(wrapper)
-	within(t, n.Terminate)
+	harness.Within(t, bound, n.Terminate)
 	c.must("chown -R 12345 DIR/topics/orders/*; chmod -R go= DIR/topics/orders/*", "DIR", n.Dir)
 	c.bringUp(n)
 	c.advice("no leader.*orders-0", "node 3, which are closed")
 	c.follow(c.advice("node 3 may not open orders-0", "chown"))
-	within(t, n.Terminate)
+	harness.Within(t, bound, n.Terminate)
 	c.bringUp(n)
 	c.cured("may not open")
 }

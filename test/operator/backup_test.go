@@ -194,7 +194,7 @@ func TestAnOldCopyOfOneNodeIsRefused(t *testing.T) {
 		c.on(n, block)
 	}
 	c.ready(n)
-	within(t, c.Nodes[1].Terminate) // so that a majority needs the records of n
+	harness.Within(t, bound, c.Nodes[1].Terminate) // so that a majority needs the records of n
 	c.must("seq 100 | chronik produce orders")
 	want := c.read()
 	n.Kill()

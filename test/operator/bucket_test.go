@@ -19,6 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 	"github.com/chronik-go/chronik/internal/storage/objstore/buckettest"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/test/harness"
 )
 
 // buckets returns the manual's URLs, each followed by the one that takes its place: on the server
@@ -71,7 +72,7 @@ func (c *cluster) awaitStatus(text string) {
 // awaitPage waits until a page of the first node matches an expression.
 func (c *cluster) awaitPage(path, want string) {
 	c.t.Helper()
-	within(c.t, func(ctx context.Context) error {
+	harness.Within(c.t, bound, func(ctx context.Context) error {
 		var page []byte
 		for ; !regexp.MustCompile(want).Match(page); time.Sleep(100 * time.Millisecond) {
 			req, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.Nodes[0].Admin+path, nil)
@@ -146,7 +147,7 @@ func TestTheNewestStateInABucketHasNoGroupAheadOfItsTopic(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	within(t, func(ctx context.Context) error {
+	harness.Within(t, bound, func(ctx context.Context) error {
 		for !c.saved(ctx, s, "kept", "__consumer_offsets") && ctx.Err() == nil {
 			time.Sleep(100 * time.Millisecond)
 		}

@@ -36,7 +36,7 @@ func TestAMoveFromApacheKafka(t *testing.T) {
 	}
 	t.Cleanup(kafka.Stop)
 	for _, n := range kafka.Nodes {
-		within(t, func(context.Context) error { return n.Start() })
+		harness.Within(t, bound, func(context.Context) error { return n.Start() })
 	}
 	source, c, state := &cluster{Cluster: kafka, t: t}, startLinking(t, 3), t.TempDir()
 	count := func(on *cluster, upTo int) string {
@@ -70,7 +70,7 @@ func (c linking) loseRecords(source *cluster) {
 	for _, n := range source.Nodes {
 		if logs, _ := filepath.Glob(filepath.Join(n.Dir, "unclean-0", "*.log")); logs != nil {
 			n.Kill()
-			within(c.t, func(context.Context) error { return errors.Join(os.Truncate(logs[0], 0), n.Start()) })
+			harness.Within(c.t, bound, func(context.Context) error { return errors.Join(os.Truncate(logs[0], 0), n.Start()) })
 		}
 	}
 	source.succeed("seq 101 130 | chronik produce unclean")

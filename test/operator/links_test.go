@@ -80,7 +80,7 @@ func (c linking) link(source *cluster) {
 func (c linking) transactWhileKilling(source *cluster, nodes ...int) {
 	for _, i := range nodes {
 		for step := range 6 {
-			within(c.t, func(ctx context.Context) error {
+			harness.Within(c.t, bound, func(ctx context.Context) error {
 				for {
 					cl := source.connect(kgo.TransactionalID("bank"), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 					err := cl.BeginTransaction()
@@ -98,7 +98,7 @@ func (c linking) transactWhileKilling(source *cluster, nodes ...int) {
 				}
 			})
 		}
-		within(c.t, func(context.Context) error { return errors.Join(c.Nodes[i].Start(), source.Nodes[i].Start()) })
+		harness.Within(c.t, bound, func(context.Context) error { return errors.Join(c.Nodes[i].Start(), source.Nodes[i].Start()) })
 		c.ready(c.Nodes[i])
 		source.awaitReplicas()
 	}
@@ -106,7 +106,7 @@ func (c linking) transactWhileKilling(source *cluster, nodes ...int) {
 
 // awaitReplicas waits until three brokers serve, and all replicas are in sync.
 func (c *cluster) awaitReplicas() {
-	within(c.t, func(ctx context.Context) error {
+	harness.Within(c.t, bound, func(ctx context.Context) error {
 		for ; ctx.Err() == nil; time.Sleep(300 * time.Millisecond) {
 			m, err := kadm.NewClient(c.client).Metadata(ctx)
 			whole := err == nil && len(m.Brokers) == 3
@@ -142,7 +142,7 @@ func TestAMoveByALink(t *testing.T) {
 	t.Parallel()
 	source, c := startNodes(t, 3, "--kafka-config", "super.users=User:ANONYMOUS"), startLinking(t, 3)
 	source.Stop()
-	within(t, func(ctx context.Context) error {
+	harness.Within(t, bound, func(ctx context.Context) error {
 		secure, err := harness.NewTLS(t.TempDir(), 3)
 		if err != nil {
 			return err
@@ -187,7 +187,7 @@ func TestAStandbyTakesOverAndGivesBack(t *testing.T) {
 	standby.Stop()
 	main.must("seq 11 13 | chronik produce torn")
 	main.Stop()
-	within(t, standby.Start)
+	harness.Within(t, bound, standby.Start)
 	standby.await("chronik link promote main --all --execute", "--force promotes without it")
 	standby.await(steps[0], `(?s)whole +promoted.*torn +0 +10 `)
 	standby.await("chronik group describe shop", `whole +0 +100000010 `)
@@ -195,7 +195,7 @@ func TestAStandbyTakesOverAndGivesBack(t *testing.T) {
 	standby.succeed("chronik config alter group:queue --set share.auto.offset.reset=earliest")
 	standby.must(`chronik consume whole --share queue -n 20 | grep -x 11`)
 
-	within(t, main.Start)
+	harness.Within(t, bound, main.Start)
 	standby.await("chronik link status", "torn: the source has 3 offsets beyond")
 	const save = "chronik consume torn --partition 0 --from 10 --until-end --isolation committed -o json"
 	main.await(steps[1], save)

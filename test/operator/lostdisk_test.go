@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/test/harness"
 )
 
 // A node returns with an empty disk and is filled again. The second time a topic with one replica
@@ -59,7 +60,7 @@ func TestAnEmptyNodeThatIsExpectedFoundsNoCluster(t *testing.T) {
 		}
 		n.Kill()
 		c.wipe(n)
-		within(t, func(ctx context.Context) error {
+		harness.Within(t, bound, func(ctx context.Context) error {
 			err := n.Start()
 			_ = n.AwaitReady(ctx) // it fails once the process has ended
 			return err
@@ -70,7 +71,7 @@ func TestAnEmptyNodeThatIsExpectedFoundsNoCluster(t *testing.T) {
 	for _, each := range c.Nodes {
 		each.Kill()
 	}
-	within(t, func(ctx context.Context) error {
+	harness.Within(t, bound, func(ctx context.Context) error {
 		err := n.Start()
 		if n.AwaitReady(ctx) == nil {
 			t.Fatal("it has founded a cluster at a later start")

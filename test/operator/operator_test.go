@@ -33,13 +33,7 @@ const (
 var serverBinary string
 
 func TestMain(m *testing.M) {
-	os.Exit(harness.RunTests(m, func(bin string) {
-		serverBinary = bin
-		if _, err := harness.BuildProgram(context.Background(), filepath.Dir(bin), "chronik"); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
-		}
-	}))
+	os.Exit(harness.RunTests(m, func(bin string) { serverBinary = bin }, "chronik"))
 }
 
 // cluster is a cluster of three with an operator.
@@ -56,21 +50,10 @@ func start(t *testing.T) *cluster {
 
 func startNodes(t *testing.T, nodes int, flags ...string) *cluster {
 	t.Helper()
-	c, err := harness.New(serverBinary, t.TempDir(), nodes, append(flags, "--wal-file-bytes", "32MiB", "--kafka-config", "offsets.topic.num.partitions=2",
+	flags = append(flags, "--wal-file-bytes", "32MiB", "--kafka-config", "offsets.topic.num.partitions=2",
 		"--kafka-config", "transaction.state.log.num.partitions=2", "--kafka-config", "group.initial.rebalance.delay.ms=0",
-		"--kafka-config", "log.cleaner.backoff.ms=50")...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			for _, node := range c.Nodes {
-				t.Logf("node %d:\n%s", node.ID, node.Tail())
-			}
-		}
-		c.Stop()
-	})
-	within(t, c.Start)
+		"--kafka-config", "log.cleaner.backoff.ms=50")
+	c := harness.StartForTest(t, bound, serverBinary, nodes, flags...)
 	k := &cluster{Cluster: c, t: t}
 	k.connect()
 	return k
@@ -78,24 +61,11 @@ func startNodes(t *testing.T, nodes int, flags ...string) *cluster {
 
 func (c *cluster) connect(opts ...kgo.Opt) *kgo.Client {
 	c.t.Helper()
-	cl, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(c.Brokers()...), kgo.MetadataMinAge(50 * time.Millisecond)}, opts...)...)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.t.Cleanup(cl.Close)
+	cl := c.ClientForTest(c.t, opts...)
 	if len(opts) == 0 {
 		c.client = cl
 	}
 	return cl
-}
-
-func within(t *testing.T, do func(context.Context) error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), bound)
-	defer cancel()
-	if err := do(ctx); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // section returns the commands of a page of the manual below a heading, by code block.
@@ -172,7 +142,7 @@ func (c *cluster) on(n *harness.Node, commands string) {
 		switch line = strings.TrimSpace(line); line {
 		case "":
 		case "systemctl stop chronik":
-			within(c.t, n.Terminate)
+			harness.Within(c.t, bound, n.Terminate)
 		case "systemctl start chronik":
 			if err := n.Start(); err != nil {
 				c.t.Fatal(err)
@@ -186,7 +156,7 @@ func (c *cluster) on(n *harness.Node, commands string) {
 func (c *cluster) ready(nodes ...*harness.Node) {
 	c.t.Helper()
 	for _, n := range nodes {
-		within(c.t, n.AwaitReady)
+		harness.Within(c.t, bound, n.AwaitReady)
 	}
 }
 
@@ -211,7 +181,7 @@ func (c *cluster) read() data {
 	}
 	out["prices"] = latest(out["prices"])
 	c.connect() // the client before may ask a coordinator that has been removed for good
-	within(c.t, func(ctx context.Context) error {
+	harness.Within(c.t, bound, func(ctx context.Context) error {
 		offsets, err := kadm.NewClient(c.client).FetchOffsets(ctx, "shop")
 		for err != nil && ctx.Err() == nil { // the group's coordinator may be about to change
 			select {
@@ -271,7 +241,7 @@ func (c *cluster) fill() {
 		chronik consume orders -g shop -n 700 >/dev/null`)
 	c.write("busy", 0, strings.Repeat("x", 500_000), 60)
 	txn := c.connect(kgo.TransactionalID("bank"), kgo.DefaultProduceTopic("transfers"))
-	within(c.t, func(ctx context.Context) error {
+	harness.Within(c.t, bound, func(ctx context.Context) error {
 		for i, end := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort, kgo.TryCommit} {
 			err := txn.BeginTransaction()
 			for j := range 10 {
@@ -289,7 +259,7 @@ func (c *cluster) write(topic string, partition int32, value string, count int) 
 	c.t.Helper()
 	cl := c.connect(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchMaxBytes(900_000))
 	defer cl.Close()
-	within(c.t, func(ctx context.Context) error {
+	harness.Within(c.t, bound, func(ctx context.Context) error {
 		all := make([]*kgo.Record, count)
 		for i := range all {
 			all[i] = &kgo.Record{Partition: partition, Value: []byte(value)}

@@ -34,7 +34,7 @@ func TestCommandsWorkWhileANodeHangs(t *testing.T) {
 		seq 100 | chronik produce orders
 		chronik consume orders -g shop -n 10`)
 	var coordinator *harness.Node
-	within(t, func(ctx context.Context) error {
+	harness.Within(t, bound, func(ctx context.Context) error {
 		found := kadm.NewClient(c.client).FindGroupCoordinators(ctx, "shop")
 		coordinator = c.Node(found["shop"].NodeID)
 		return found["shop"].Err
@@ -54,7 +54,7 @@ func TestCommandsWorkWhileANodeHangs(t *testing.T) {
 		out, err := c.shell("echo began; chronik consume orders -g shop -n 180")
 		consumed <- result{out, err}
 	}()
-	within(t, func(ctx context.Context) error { // it is a member
+	harness.Within(t, bound, func(ctx context.Context) error { // it is a member
 		for ctx.Err() == nil {
 			groups, err := kadm.NewClient(c.client).DescribeGroups(ctx, "shop")
 			if err == nil && len(groups["shop"].Members) == 1 && groups["shop"].State == "Stable" {
@@ -66,7 +66,7 @@ func TestCommandsWorkWhileANodeHangs(t *testing.T) {
 	c.hang(coordinator)
 	c.must("seq 101 200 | chronik produce orders")
 	var status string
-	within(t, func(ctx context.Context) error {
+	harness.Within(t, bound, func(ctx context.Context) error {
 		for !strings.Contains(status, "("+coordinator.Kafka+") can't be reached") {
 			if status, _ = c.shell("chronik cluster status -b " + brokers); ctx.Err() != nil {
 				return fmt.Errorf("the status does not name the node that hangs:\n%s", status)

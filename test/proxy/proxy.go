@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"net/netip"
 	"sync"
@@ -147,17 +146,6 @@ func (n *Network) Counts(a, b string) Counts {
 	s, o := n.counts[direction{a, b}], n.counts[direction{b, a}]
 	return Counts{s.Connections + o.Connections, s.Refused + o.Refused, s.Stalled + o.Stalled, s.Swallowed + o.Swallowed,
 		s.Delayed + o.Delayed, s.Throttled + o.Throttled, s.Reset + o.Reset}
-}
-
-// Parties returns the names of all parties that have had connections.
-func (n *Network) Parties() map[string]bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	out := map[string]bool{}
-	for d := range maps.Keys(n.counts) {
-		out[d.from], out[d.to] = true, true
-	}
-	return out
 }
 
 func (n *Network) count(d direction, f func(*Counts)) {

@@ -29,13 +29,9 @@ func TestMain(m *testing.M) {
 		return
 	}
 	os.Exit(harness.RunTests(m, func(bin string) {
-		var err error
 		serverBinary = bin
-		if commandBinary, err = harness.BuildProgram(context.Background(), filepath.Dir(bin), "chronik"); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
-		}
-	}))
+		commandBinary = filepath.Join(filepath.Dir(bin), "chronik")
+	}, "chronik"))
 }
 
 // cluster has three nodes and a bucket. Clients that do not log in are super users.

@@ -120,15 +120,8 @@ func (c *cluster) startAll() {
 
 // connect makes the cluster's client.
 func (c *cluster) connect() {
-	t := c.t
-	t.Helper()
-	var err error
-	c.client, err = kgo.NewClient(kgo.SeedBrokers(c.Brokers()...), kgo.MetadataMinAge(50*time.Millisecond),
-		kgo.DialTimeout(2*time.Second), kgo.DisableIdempotentWrite())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.client.Close)
+	c.t.Helper()
+	c.client = c.ClientForTest(c.t, kgo.DialTimeout(2*time.Second), kgo.DisableIdempotentWrite())
 	c.admin = kadm.NewClient(c.client)
 }
 

@@ -17,7 +17,7 @@ import (
 )
 
 // bound is how long a busy machine may take to start or to stop a node.
-const bound = time.Minute
+const bound = 90 * time.Second
 
 // Start returns the nodes 1 to size of a cluster once all are ready. They stop with the test.
 // console makes the console of a node, and may be nil; each edit changes the configuration of each

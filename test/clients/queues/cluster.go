@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -68,8 +67,7 @@ func (c *cluster) start() error {
 	if err := c.nodes.Start(ctx); err != nil {
 		return err
 	}
-	if c.client, err = kgo.NewClient(kgo.SeedBrokers(c.nodes.Brokers()...), kgo.MetadataMinAge(50*time.Millisecond),
-		kgo.RecordPartitioner(kgo.RoundRobinPartitioner())); err != nil {
+	if c.client, err = c.nodes.NewClient(kgo.RecordPartitioner(kgo.RoundRobinPartitioner())); err != nil {
 		return err
 	}
 	c.admin = kadm.NewClient(c.client)
