@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// An endurance run has so many periods. The others are counted in periods too.
+// periods is the length of an endurance run. The other constants are measured in periods too.
 const (
 	periods     = 30
 	retainedFor = 7

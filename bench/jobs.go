@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// fillJobs writes n jobs with so many keys, and a timestamp. The keys take the partitions in turns.
+// fillJobs writes n jobs with the given number of keys, and a timestamp. The keys take the partitions in turns.
 func (q *queue) fillJobs(n, keys int64, at time.Time) error {
 	cl, err := q.client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
@@ -28,7 +28,7 @@ func (q *queue) fillJobs(n, keys int64, at time.Time) error {
 	return outcome.Err()
 }
 
-// drainOrdered is drain for an ordered group, whose jobs have so many keys.
+// drainOrdered is drain for an ordered group, whose jobs have the given number of keys.
 func drainOrdered(keys int64) func(*queue) error {
 	return func(q *queue) error {
 		if err := q.configure("share.order", "key"); err != nil {

@@ -82,7 +82,7 @@ func (l *linked) order(ctx context.Context, verb, topic string) error {
 
 var linkPoller = poll.Every(50 * time.Millisecond).For(5 * time.Minute)
 
-// awaitRecords waits until a topic has so many records.
+// awaitRecords waits until a topic has the given number of records.
 func (l *linked) awaitRecords(ctx context.Context, topic string, n int64) error {
 	return linkPoller.Wait(ctx, "the records of "+topic, func() bool {
 		sum := int64(0)

@@ -18,7 +18,7 @@ const (
 	megabyte        = 1_000_000
 )
 
-// fill writes so many bytes to the bulk topic at full speed.
+// fill writes the given number of bytes to the bulk topic at full speed.
 func fill(ctx context.Context, broker string, size int) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.MaxBufferedBytes(32*megabyte),
 		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
@@ -34,7 +34,7 @@ func fill(ctx context.Context, broker string, size int) error {
 	return client.ProduceSync(ctx, records...).FirstErr()
 }
 
-// awaitCopy waits until a node has so many bytes of the bulk topic. It returns the rate after the
+// awaitCopy waits until a node has the given number of bytes of the bulk topic. It returns the rate after the
 // first tenth, which leaves out the time to connect.
 func (c *cluster) awaitCopy(ctx context.Context, node, size int) (string, error) {
 	first, err := c.awaitBytes(ctx, node, size/10)

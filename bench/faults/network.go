@@ -63,7 +63,7 @@ func addHosts(ctx context.Context, hosts []int) error {
 
 // plugIn makes host N from two connected devices: cardN goes into it, and portN into the bridge.
 //
-// The clients know the host's hardware address for good. Otherwise a failed ARP request would tell
+// The clients know the host's hardware address permanently. Otherwise a failed ARP request would tell
 // them that a host has vanished, which nothing does across routers.
 func plugIn(ctx context.Context, host int) error {
 	return script(ctx, `ip netns add host%[1]d

@@ -20,7 +20,7 @@ func PartitionOf(id string, n int32) int32 {
 }
 
 // EarlierPartitionOf is PartitionOf in clusters that an earlier version of Chronik formed. That
-// version cleared the sign bit of negative hashes instead. Such a cluster keeps the rule for good,
+// version cleared the sign bit of negative hashes instead. Such a cluster keeps the rule permanently,
 // because the records that it has stay in their partitions.
 func EarlierPartitionOf(id string, n int32) int32 { return javaHash(id) & math.MaxInt32 % n }
 

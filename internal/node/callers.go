@@ -17,7 +17,7 @@ import (
 const maxCallers = 1024
 
 // callers has the addresses that other nodes have announced when they connected. The metadata may
-// lack such an address for good: a node gets later metadata only from a leader, and an election
+// lack such an address permanently: a node gets later metadata only from a leader, and an election
 // may need a connection to that address. It is safe for concurrent use.
 type callers struct {
 	mu   sync.Mutex

@@ -96,7 +96,7 @@ type CoreConfig struct {
 	Callers func() config.Peers
 	// Invite is that of recovery.BootstrapConfig. It is needed if Identity.Recovery keeps other nodes.
 	Invite func(ctx context.Context, n *metadata.Node) error
-	// CheckFence is that of recovery.Founding.
+	// CheckFence is passed on as recovery.BootstrapConfig.CheckFence.
 	CheckFence func(*metadata.Image) error
 	// Tune changes the configuration of the parts in ways that Config can't. The simulator makes
 	// everything small with it.

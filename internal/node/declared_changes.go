@@ -17,7 +17,7 @@ type declaration struct {
 	// followed users are kept in sync with the config. It is nil on a node without a SASL listener, which leaves
 	// users unchanged.
 	followed map[string]string
-	// initial users are only created. Administrators then change or delete them for good.
+	// initial users are only created. Administrators then change or delete them permanently.
 	initial map[string]string
 }
 

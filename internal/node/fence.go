@@ -14,7 +14,9 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// This file stops a node that a recovery has excluded. bootstrap.DecideFence has the rules.
+// This file fences (stops) a node that was left out of a disaster recovery. Each recovery gives the cluster
+// a new incarnation, which is a random number. The node probes its peers for their lineage: the
+// incarnations that they have replaced, and their current members. bootstrap.DecideFence has the rules.
 
 const (
 	// probeInterval is the pause between two probes of the members that are not connected.
@@ -26,7 +28,8 @@ const (
 	probeMarker = "?"
 )
 
-// watchRecoveries checks the fence at intervals, and considers invitations, until the node stops.
+// watchRecoveries calls checkFence periodically until the node stops. It also handles invitations, with
+// which the node that started a recovery (the founder) asks this one to join it.
 func (p *peers) watchRecoveries(c *Core) {
 	n := p.node
 	tick := time.NewTicker(probeInterval)

@@ -40,7 +40,7 @@ func (l *labelled) Collect(ch chan<- prometheus.Metric) {
 }
 
 // registerTopics registers the traffic of each topic. Topics above 1,000 share the series
-// partition.OtherTopics.
+// labelled "(others)".
 func (c *Core) registerTopics(reg prometheus.Registerer) {
 	l := &labelled{collect: func(emit func([]string, ...float64)) {
 		for _, t := range c.partitions.Traffic() {

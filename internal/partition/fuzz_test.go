@@ -13,8 +13,9 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// Nearly all inputs of a fuzzer have a wrong CRC, and are refused for it. So each target also tries
-// its input with the CRC corrected, like damage in memory before the CRC was made.
+// resealed corrects an input's CRC. Nearly all inputs of a fuzzer have a wrong CRC, and are refused for it.
+// So each target also tries its input with the CRC corrected, like damage in memory before the CRC was
+// made.
 func resealed(b []byte, sumAt int, covers func(b []byte) uint32) []byte {
 	if len(b) < sumAt+4 {
 		return b

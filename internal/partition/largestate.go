@@ -13,10 +13,10 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// A partition may know so many producers that its state does not fit into a message. Then the
-// snapshot has only a description of the state in the leader's last checkpoint, and the follower
-// fetches this state in parts (catchup.Target). The follower writes nothing before it has the whole
-// state, so an interrupted fetch leaves nothing behind.
+// largeStateSize is the encoded size of a large state's description. A partition may know so many producers
+// that its state does not fit into a message. Then the snapshot has only a description of the state in the
+// leader's last checkpoint, and the follower fetches this state in parts (catchup.Target). The follower
+// writes nothing before it has the whole state, so an interrupted fetch leaves nothing behind.
 //
 // The description is big endian:
 //

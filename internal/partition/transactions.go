@@ -21,7 +21,7 @@ import (
 //   - A batch that the coordinator had assigned to such a transaction is refused.
 //   - A marker is not written either if the producer has a later epoch here: an administrator has
 //     ended the transaction, and nothing of it is open. The coordinator is told that the
-//     transaction has ended. Otherwise it would send the marker for ever.
+//     transaction has ended. Otherwise it would send the marker forever.
 //
 // Readers of committed records see the log up to the last stable offset: the first offset of the
 // oldest open transaction, or the high watermark if none is open. It follows from the applied state

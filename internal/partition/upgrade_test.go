@@ -23,9 +23,9 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
-// testdata/disks-COMMIT.zst has the disks of a release's servers that were killed, or lost power,
-// at random moments of the histories that everyCut plays. -partition.writedisks writes such a file
-// with this release, for the tests of later ones.
+// writeDisks names a fixture to write. testdata/disks-COMMIT.zst has the disks of a release's servers that
+// were killed, or lost power, at random moments of the histories that everyCut plays. -partition.writedisks
+// writes such a file with this release, for the tests of later ones.
 var writeDisks = flag.String("partition.writedisks", "", "a file to which TestWriteDisks writes")
 
 // savedDisk is the content of a disk, with the history of the log on it.

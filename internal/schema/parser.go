@@ -86,7 +86,8 @@ func Check(of Type, text string, imports []Import) error {
 	return nil
 }
 
-// These are the bytes of memory for a byte of a text, and for a byte of a descriptor in base64.
+// byteMemory and descriptorMemory are the bytes of memory for a byte of a text, and for a byte of a
+// descriptor in base64.
 const byteMemory, descriptorMemory = 4, 80
 
 // markMemory has the bytes of memory for marks of punctuation. They stand for the nodes of the syntax

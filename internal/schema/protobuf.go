@@ -206,7 +206,8 @@ func (p *protoFile) print() (_ string, err error) {
 	return (&protoprint.Printer{Compact: true, OmitComments: protoprint.CommentsAll}).PrintProtoToString(file)
 }
 
-// The numbers of fields in descriptor.proto, of which the paths of locations consist.
+// fileMessages, messageFields and messageNested are the field numbers in descriptor.proto that make up
+// source location paths.
 const fileMessages, messageFields, messageNested = 4, 2, 3
 
 // placeNested returns the lines on which fields and nested messages must be printed for the latter to keep their

@@ -106,7 +106,7 @@ func (c Campaign) Run() Total {
 	t.Wall = time.Since(began)
 	t.Late = c.For > 0 && t.Wall >= c.For
 	switch {
-	case t.Violations > 0 || c.Brief || c.Sick: // Sick runs take their faults in turn.
+	case t.Violations > 0 || c.Brief || c.Sick: // Gray-failure runs take their faults in turn.
 	case c.Links && t.Runs >= enoughSeeds:
 		t.Missing = missing(t.Counts, nil, mustHappenWithLinks)
 	case c.Recover && t.Runs >= enoughSeeds:

@@ -63,7 +63,7 @@ func missing(c engine.Counts, faults, mustHappen []string) (names []string) {
 // number of seeds that have reached the situation.
 const probePrefix = "seeds with: "
 
-// A campaign of at least probedSeeds seeds must reach each situation in at least probedLeast seeds.
+// probedSeeds is the campaign size from which each situation must occur in at least probedLeast seeds.
 const probedSeeds, probedLeast = 2000, 20
 
 // countProbes sets the count of each situation that this seed has reached to 1. before has the

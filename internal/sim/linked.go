@@ -189,7 +189,7 @@ func (l *linked) promote(name string, force bool, skip int64) (m *metadata.Mirro
 	return m
 }
 
-// replicas waits until so many replicas of a partition have reached an offset, and returns them.
+// replicas waits until the given number of replicas of a partition have reached an offset, and returns them.
 func (l *linked) replicas(n int, name string, index int32, end int64) (all []*partition.Partition) {
 	l.until(func() error {
 		all = nil

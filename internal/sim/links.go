@@ -19,7 +19,7 @@ var mustHappenWithLinks = []string{
 	"results found after a failover", "jobs repeated after a failover", "results in mirrors that were passed over",
 }
 
-// Seeds that are multiples of standbyEvery run the standby script.
+// standbyEvery selects the seeds that run the standby script: its multiples.
 const standbyEvery = 3
 
 // linkScript returns a seed's script for Options.Links.
@@ -79,7 +79,7 @@ func playMove(l *linked) {
 	}
 }
 
-// work changes the source so many times, with pauses of up to a duration.
+// work changes the source the given number of times, with pauses of up to a duration.
 func (m *move) work(steps int, pause time.Duration) {
 	for r := m.Rand; steps > 0; steps-- {
 		name := engine.Pick(r, movedTopics...)

@@ -33,7 +33,7 @@ type world struct {
 // unheardEvery is the interval between the seeds that use faults.PlanUnheard.
 const unheardEvery = 20
 
-// The clockSeeds seeds from firstClockSeed on add clock jumps to their other faults.
+// firstClockSeed is the first of clockSeeds seeds that add clock jumps to their other faults.
 const firstClockSeed, clockSeeds = 4_000_000, 1_000_000
 
 func newWorld(o Options) *world {

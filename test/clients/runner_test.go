@@ -32,7 +32,7 @@ func folder(t *testing.T, manifest, script string) *program {
 
 const oneCase = `{"toolchain": ["sh"], "clients": [{"name": "fake", "cases": ["admin"]}], "timeout_seconds": 60}`
 
-// exec runs the script of a program without a cluster.
+// execIt runs the script of a program without a cluster.
 func execIt(t *testing.T, ctx context.Context, p *program, ci bool) row {
 	t.Helper()
 	p.got, p.outcome = p.exec(ctx, options{dir: t.TempDir(), cache: t.TempDir()}, "", nil)

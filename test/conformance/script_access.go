@@ -170,7 +170,7 @@ func (s *scene) awaitACLs(wanted func(n int) bool, g *grant, name string) {
 	}
 }
 
-// probes has a request for every API that a client may be refused.
+// accessProbes returns a request for every API that a client may be refused.
 func accessProbes() []probe {
 	admin := func(key, min, max int16, op kmsg.ACLOperation, request func(s *scene, topic, group string) kmsg.Request) probe {
 		return probe{key: key, min: min, max: max, request: request, grants: []grant{cluster1(op)}}

@@ -263,7 +263,7 @@ func shareAcknowledgeCases() []testCase {
 	return []testCase{{name: "dead letters", from: 2, play: deadLetters("false")}, {name: "dead letters with copies", from: 2, play: deadLetters("true")}}
 }
 
-// letter waits for a record of a topic, and returns its parts.
+// deadLetter waits for a record of a topic, and returns its parts.
 func (s *scene) deadLetter(topic string, offset int64) (parts tree) {
 	leader, _ := s.leader(topic, 0)
 	req := at(s.fetchOf(topic, 0, offset), 12)

@@ -106,7 +106,7 @@ func TestAForeignPageWritesNoRecord(t *testing.T) {
 	send := fmt.Sprintf(`fetch(%q, {method: "POST", mode: "no-cors", body: "x"}).then(r => r.text(), String)`, target)
 	p.eval(t, send)
 	p.eval(t, `document.forms[0].submit()`)
-	p.until(t, `document.body.innerText.includes("other sites")`)
+	p.until(t, `document.body.innerText.includes("cross-origin requests")`)
 	if own := p.eval(t, send); !strings.Contains(own.(string), `"offset":0`) { // The tab is at the node's address now.
 		t.Errorf("the node's own page gets %v", own)
 	}

@@ -2,7 +2,7 @@ package kubernetes
 
 import "testing"
 
-// A pod can't start again while the secret of this volume is missing. The pods that run go on.
+// gate adds a volume that keeps a pod from restarting while its secret is missing. The pods that run go on.
 const gate = `--set-json 'extraVolumes=[{"name":"gate","secret":{"secretName":"gate"}}]' `
 
 func (r *release) keepFirstPodDown() {
@@ -99,7 +99,7 @@ func TestUpgradeFromTheEarlierChart(t *testing.T) {
 	r.works()
 }
 
-// No machine takes these pods, so they cost nothing, and a test can write their status.
+// unscheduled makes pods unschedulable, so they cost nothing, and a test can write their status.
 const unscheduled = "--set nodeSelector.machine=none "
 
 // An earlier value comes back from a file, or by --reuse-values after a repair that has failed.

@@ -43,7 +43,7 @@ import (
 	"strings"
 )
 
-// Mutant is one planted bug.
+// Mutant is a deliberate source change that a test must catch.
 type Mutant struct {
 	ID     string // the file's name without its ending
 	Title  string

@@ -14,7 +14,7 @@ import (
 
 const importOfChosen = `; import chosenMutant "github.com/chronik-go/chronik/test/mutants/chosen"`
 
-// Switches plants many mutants at once, so that they share one compilation (Untch, Offutt and Harrold,
+// Switches applies many mutants at once, so that they share one compilation (Untch, Offutt and Harrold,
 // "Mutation analysis using mutant schemata", 1993). Each changed function begins with a switch, which
 // runs a mutant's body if package chosen names that mutant.
 //

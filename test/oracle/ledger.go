@@ -46,7 +46,7 @@ const (
 // Ledger lists the records that were sent and acknowledged. Make it with NewLedger. It is safe for
 // concurrent use.
 type Ledger struct {
-	// Repeat makes all values so many times as long. Set it before the first writer starts.
+	// Repeat makes all values this many times as long. Set it before the first writer starts.
 	Repeat int
 
 	mu      sync.Mutex

@@ -54,7 +54,7 @@ func TestMain(m *testing.M) {
 	leaktest.Main(m)
 }
 
-// A plain go test runs the first of the brief clusters, and make long the others.
+// firstBrief is how many of the allBrief brief clusters a plain go test runs. make long runs the others.
 const firstBrief, allBrief = 20, 100
 
 // seeds returns the seeds to run, and whether their clusters run briefly. CHRONIK_SIM_SEEDS is a

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// The chain is a topic whose partitions are written in turn, each record only after the one before
+// chainTopic is a topic whose partitions are written in turn, each record only after the one before
 // it was acknowledged. So a consistent backup has a prefix of the chain, while a backup that saves
 // each partition at its own time has gaps.
 const chainTopic, chainPartitions = "chain", 3

@@ -24,7 +24,7 @@ type features struct {
 	dir    string   // has the bucket and the link's file
 }
 
-// The folders in features.dir.
+// bucketDir, linksDir and sourceDir are the folders in features.dir.
 const bucketDir, linksDir, sourceDir = "bucket", "links", "source"
 
 // featureConfigs make uploads quick, and let members of streams groups be silent between two steps.

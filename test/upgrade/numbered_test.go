@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// A numbered topic gets the same number of records in each step and partition. Their values name
-// their places.
+// numberedPartitions and numberedPerStep size a numbered topic, which gets the same number of records in
+// each step and partition. Their values name their places.
 const numberedPartitions, numberedPerStep = 3, 20
 
 func numberedValue(part int32, offset int64) string {

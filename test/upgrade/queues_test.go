@@ -17,8 +17,8 @@ const (
 	jobsPartitions = 3 // so that each node leads one
 )
 
-// Both share groups do all jobs. The first keeps the configs that the previous release has stored.
-// The topic for the dead letters of the second is set again in each step.
+// keptQueue and alteredQueue are share groups that both do all jobs. The first keeps the configs that the
+// previous release has stored. The topic for the dead letters of the second is set again in each step.
 const keptQueue, alteredQueue = "senders", "auditors"
 
 var queues = []string{keptQueue, alteredQueue}

@@ -21,10 +21,10 @@ import (
 	"github.com/chronik-go/chronik/test/harness"
 )
 
-// testdata/stored has two archives of each release. They hold the data directory of a single node
-// that was stopped or killed, and what that node had acknowledged. From 0.4.0 on they also hold its
-// bucket and the source of its link. This writes those of one release, and is needed for all of
-// them after a change of what the tests fill a cluster with:
+// writeDirectories updates testdata/stored, which has two archives of each release. They hold the data
+// directory of a single node that was stopped or killed, and what that node had acknowledged. From 0.4.0 on
+// they also hold its bucket and the source of its link. This writes those of one release, and is needed for
+// all of them after a change of what the tests fill a cluster with:
 //
 //	CHRONIK_UPGRADE_MINUTES=0 CHRONIK_UPGRADE_FROM=COMMIT go test ./test/upgrade -run TestWriteDirectories -upgrade.write
 var writeDirectories = flag.Bool("upgrade.write", false, "let TestWriteDirectories replace the archives of the previous release")

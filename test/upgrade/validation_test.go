@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// The cluster file turns schema validation on for this topic.
+// validatedTopic is the topic for which the cluster file enables schema validation.
 const validatedTopic, validatedPartitions = "invoices", 3
 
 // withSchemaID returns a value in the schema registry's wire format.

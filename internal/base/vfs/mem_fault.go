@@ -42,7 +42,7 @@ type Fault struct {
 	Count int // how many fail then; 0 is one, a negative number all
 	// Err is the error that they return, in a *fs.PathError. nil is syscall.EIO, or no error if
 	// there is a Delay. A failing write may write any part of its bytes. A failing sync loses dirty
-	// sectors for good. Any other failing operation does nothing.
+	// sectors permanently. Any other failing operation does nothing.
 	Err   error
 	Delay time.Duration // how much longer the operation takes: see TakeStall
 }

@@ -51,7 +51,7 @@ type Progress struct {
 	Missed int64 `json:"missed"`
 	// Open counts the open transactions, or those that the promotion has aborted.
 	Open int `json:"open_transactions"`
-	// Failure says why copying has stopped for good, and Waits why it has stopped for now.
+	// Failure says why copying has stopped permanently, and Waits why it has stopped for now.
 	Failure string `json:"failure,omitempty"`
 	Waits   string `json:"waits,omitempty"`
 }

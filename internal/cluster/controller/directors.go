@@ -10,8 +10,10 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// directorAfter returns a group's metadata.Director after a change, or the zero value for none.
-// configs are the group's own after the change.
+// directorAfter returns a group's director after a config change, or the zero value if it has none. The
+// director is the principal who set the dead-letter topic, and whose ACLs authorize writes to it. Its
+// Copier is the principal who enabled copying the original records. configs are the group's config
+// overrides after the change.
 func directorAfter(before metadata.Director, ch *controllerpb.AskAlterConfigs_Change, configs map[string]string) metadata.Director {
 	topic := strings.TrimSpace(configs[config.DeadLetterTopic])
 	asking := auth.Principal(ch.DirectorPrincipal) // It is empty unless the change configures dead-lettering.
@@ -39,8 +41,8 @@ func directorAfter(before metadata.Director, ch *controllerpb.AskAlterConfigs_Ch
 	return after
 }
 
-// updateDirector adds to directors what the update u of a group's configs changes of its director.
-// It returns by how many bytes directors has grown at most.
+// updateDirector records in directors how the group config update u changes the group's director. Directors
+// are stored among the cluster-wide broker configs. The result is an upper bound on the bytes added.
 func (r *round) updateDirector(directors *controllerpb.ConfigUpdate, ch *controllerpb.AskAlterConfigs_Change, u *controllerpb.ConfigUpdate) int {
 	const framing = 16
 	forAll := r.b.BrokerConfigs(-1)

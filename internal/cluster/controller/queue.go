@@ -160,7 +160,7 @@ func (r *request) beginsBatch() bool { return r.removesNode() || r.decision.ask.
 
 // readMembers answers p with the members of the metadata's Raft group, once its log is applied to
 // the end. The log may hold a change that gives a node the vote which the image has taken back
-// since. If that node were removed, the Raft group would need it for ever.
+// since. If that node were removed, the Raft group would need it forever.
 func (c *Controller) readMembers(group Membership, p *pending) {
 	group.Confirm(func(err error) {
 		if err != nil {

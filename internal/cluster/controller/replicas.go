@@ -477,7 +477,7 @@ func (r *round) removeNode(d *decision, id int32, mark metadata.RequestMark, don
 		}
 		if voters == 1 {
 			// The Raft group is about to give it the vote, perhaps by an entry that is in the log
-			// already, and would then need it for ever.
+			// already, and would then need it forever.
 			item.Error = refuse(ErrNodeInUse, "node %d is the only one that votes on the cluster's metadata: drain it first, "+
 				"so that its vote goes to a node that is not drained", id).proto()
 			return nil

@@ -131,7 +131,7 @@ func (b *Builder) RemoveNode(n *Node) {
 	}
 }
 
-// Retire makes the cluster refuse a data directory for good.
+// Retire makes the cluster refuse a data directory permanently.
 func (b *Builder) Retire(dir uuid.UUID) {
 	b.retired, b.changed = append(slices.Clip(b.retired), dir), true
 }

@@ -9,12 +9,12 @@ import (
 
 // planner simulates a plan, move by move, so that each one takes the ones before it into account.
 type planner struct {
-	*State         // as it was
+	*State         // the state before the plan
 	nodes  []*load // by id
 	parts  []Partition
-	most   int // moves
+	most   int // the maximum number of reassignments
 	plan   Plan
-	racks  int // with nodes that may hold replicas
+	racks  int // the number of racks whose nodes may hold replicas
 }
 
 // load is a node's share after the moves that are planned.
@@ -25,7 +25,7 @@ type load struct {
 	topics            map[string]int // replicas by topic
 }
 
-// Stuck returns, in words, the partitions of leaving nodes for which there is no other node.
+// Stuck describes each partition that can't move off a leaving node, because no other node can take it.
 func Stuck(s State) []string {
 	p := newPlanner(s, math.MaxInt)
 	for { // a pass takes each partition off one node
@@ -39,14 +39,14 @@ func Stuck(s State) []string {
 	}
 }
 
-// Make plans the next reassignments, up to about most of them. Each one that evens out load scans all
+// Make plans the next reassignments, with most as their approximate limit. Each one that evens out load scans all
 // partitions.
 func Make(s State, most int) Plan {
 	p := newPlanner(s, most)
 	p.empty()
 	p.relieveDisks()
 	if p.away() != nil {
-		return p.plan // it will probably be back, and then everything may be in order
+		return p.plan // The node will probably return, which may restore the balance.
 	}
 	p.spreadRacks()
 	p.even()
@@ -92,8 +92,8 @@ func (p *planner) away() *load {
 	return nil
 }
 
-// stays says whether a partition's replicas can't be changed now: they are being changed, or most
-// of them can't be reached.
+// stays reports whether a partition can't be reassigned now, because a reassignment is in progress or it
+// has no quorum.
 func (p *planner) stays(part *Partition) bool {
 	up := 0
 	for _, id := range part.Nodes {
@@ -104,14 +104,14 @@ func (p *planner) stays(part *Partition) bool {
 	return part.Changing || up <= len(part.Nodes)/2
 }
 
-// hangs says whether the target of a partition's change has a node that is gone for good.
+// hangs reports whether a reassignment's target includes a node that is both down and leaving.
 func (s *State) hangs(part *Partition) bool {
 	return part.Changing && slices.ContainsFunc(part.Nodes, func(id int32) bool {
 		return slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.ID == id && n.Leaving && !n.Up })
 	})
 }
 
-// Waits says whether the change of a partition's replicas is held up by a node. The previous replicas and the
+// Waits says whether a partition's reassignment is blocked by a node. The previous replicas and the
 // target need a majority each. A new replica needs a node that can be reached and has space. An unhealthy
 // replica counts as one that can't be reached.
 //
@@ -152,17 +152,17 @@ func (p *planner) node(id int32) *load {
 	return p.nodes[i]
 }
 
-// full says whether no more moves that copy fit into the plan.
+// full reports whether the plan has reached its limit of reassignments.
 func (p *planner) full() bool { return len(p.plan.Moves) >= p.most }
 
-// takes says whether a node may get a replica of so many bytes, with its disk at most at mark
-// afterwards. That may be an avoided node.
+// takes reports whether a node can accept a replica of the given size without exceeding mark percent disk
+// usage. It ignores Node.Avoided.
 func (n *load) takes(bytes int64, mark int64) bool {
 	memory := n.MostReplicas == 0 || n.replicas < n.MostReplicas
 	return n.Up && !n.Leaving && memory && n.fits(bytes, mark)
 }
 
-// fits says whether a disk is at most at mark with its incoming replicas and so many more bytes.
+// fits reports whether disk usage stays within mark percent after adding the incoming replicas and the given bytes.
 func (n *load) fits(bytes int64, mark int64) bool {
 	used := n.DiskSize - n.DiskFree + n.Incoming + bytes
 	return n.DiskSize <= 0 || used*100 <= n.DiskSize*mark
@@ -177,7 +177,8 @@ func (p *Partition) toCopy(node int32) int64 {
 	return p.Bytes
 }
 
-// change gives a partition other nodes. The caller has checked that nothing else changes it.
+// change adds a reassignment to the plan, and updates the nodes' loads. The caller has checked that nothing
+// else changes it.
 func (p *planner) change(part *Partition, nodes []int32, goal Goal, format string, args ...any) {
 	copies := false
 	for _, id := range part.Nodes {
@@ -229,7 +230,7 @@ func with(nodes []int32, i int, id int32) []int32 {
 }
 
 // place returns the best node for a replica that takes the place of the i-th, or nil if no node has
-// space. It passes over avoided nodes.
+// space. It skips avoided nodes, which are those that some clients can't use.
 func (p *planner) place(part *Partition, i int, mark int64) *load {
 	return p.placeAmong(part, i, mark, false)
 }
@@ -254,9 +255,8 @@ func (p *planner) placeAmong(part *Partition, i int, mark int64, avoided bool) *
 	return best
 }
 
-// empty moves replicas off the nodes that leave. A change that is held up may never end, and not
-// every change can be cancelled. So it gets another target, without the nodes that leave, and then
-// without those that have run out of space.
+// empty drains the leaving nodes. A blocked reassignment may never finish, and can't always be cancelled.
+// So it gets a new target, first without the leaving nodes, and then without those whose disks are full.
 func (p *planner) empty() {
 	if !slices.ContainsFunc(p.nodes, func(n *load) bool { return n.Leaving }) {
 		return
@@ -287,8 +287,7 @@ func (p *planner) empty() {
 	}
 }
 
-// toDrop returns the index of a replica that a partition may give up without a new one, or -1. The i-th comes
-// first.
+// toDrop returns the index of a replica that a partition may give up without a new one, or -1. It prefers index i.
 func (p *planner) toDrop(part *Partition, i int) int {
 	mayDrop := func(id int32) bool { n := p.node(id); return n != nil && n.Leaving && p.mayDrop(part, n) }
 	switch {
@@ -302,7 +301,7 @@ func (p *planner) toDrop(part *Partition, i int) int {
 
 // mayDrop says whether a partition can do without its replica on a leaving node.
 //
-// A replica that was never filled is no loss, unless it was to take the place of another. Any other
+// A replica that has never caught up is no loss, unless it was to take the place of another. Any other
 // may be needed for a majority, even if its node is down now. It goes only if the cluster has too
 // few nodes: all that are not drained hold the partition already. They must also run, unless the
 // replica's own node is drained and down, so that dead nodes can be drained in any order.
@@ -333,9 +332,9 @@ func (p *planner) evacuationTarget(part *Partition, i int) *load {
 	return p.placeAmong(part, i, evacuationMark, true)
 }
 
-// avoidFullDisk replaces a node without space in the target of a change that is stalled and keeps a replica on
-// a leaving node. New replicas come first. A previous one may have to catch up too (see Waits), but it stays
-// while a new one's node is away, which is the likelier cause.
+// avoidFullDisk replaces a node without space in the target of a reassignment that is stalled and keeps a
+// replica on a leaving node. New replicas come first. A previous one may have to catch up too (see Waits),
+// but it stays while a new one's node is away, which is the likelier cause.
 func (p *planner) avoidFullDisk(part *Partition) {
 	leaving := func(id int32) bool { n := p.node(id); return n != nil && n.Leaving }
 	if !part.Stalled || p.full() || !slices.ContainsFunc(slices.Concat(part.Losing, part.Abandoned), leaving) {
@@ -379,8 +378,8 @@ func (p *planner) firstToLeave(part *Partition) int {
 	return first
 }
 
-// leadByRest keeps a new replica in the i-th place from being the preferred leader where another
-// node could be, since the leadership would only move back later.
+// leadByRest reorders nodes so that an existing replica, rather than the new one at index i, is the
+// preferred leader. It keeps the order if leadership would become unbalanced, and have to move back later.
 func (p *planner) leadByRest(part *Partition, nodes []int32, i int) []int32 {
 	if i != 0 || len(nodes) < 2 {
 		return nodes

@@ -18,7 +18,7 @@ func (l *memLog) next() {
 	f(nil)
 }
 
-// A large group commits so often that a commit is always on its way into the log.
+// busyGroup is a large group that commits so often that a commit is always on its way into the log.
 type busyGroup struct {
 	*world
 	offset int64

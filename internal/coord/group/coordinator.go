@@ -63,7 +63,7 @@ type Limits struct {
 	// Bytes is about the most memory that all groups of this node may take: names, subscriptions,
 	// assignments, offsets, and the structures that hold them; default 256 MiB. Requests that would
 	// exceed it get ErrNotAvailable or ErrGroupFull. Groups that the node loads are not limited.
-	// Present members, their assignments and present offsets may exceed it (reserveMemory).
+	// Existing members, assignments and offsets may use up to twice the limit (reserveMemory).
 	Bytes int64
 	// MemberIDs is the largest number of member ids that a group has assigned and that no member
 	// has used yet. It also limits the requests that wait for a write of a consumer group. Default
@@ -125,7 +125,7 @@ type Config struct {
 	Share func(group string) (session, heartbeat time.Duration)
 	// Streams returns the current configs of a streams group. Default: the timeouts of Consumer.
 	Streams func(group string) streams.Settings
-	// ChangeShares passes a call to the leaders of its partitions. done is called once, on any
+	// ChangeShares asks partition leaders to change a share group's state. done is called once, on any
 	// goroutine and within a bounded time, with the outcome of each change. Default: all fail.
 	ChangeShares func(call ShareCall, done func([]error))
 	Limits       Limits

@@ -35,7 +35,7 @@ type leaderCall struct {
 	dropped func(error) // is called without the lock if the shard is unloaded first
 }
 
-// The bounds of the pause after a failed call, which doubles each time.
+// leastPause and mostPause bound the backoff after a failed call, which doubles each time.
 const leastPause, mostPause = 100 * time.Millisecond, 5 * time.Second
 
 // call asks the leaders. then gets the outcome of each change, with the lock.

@@ -7,10 +7,10 @@ import (
 	"github.com/chronik-go/chronik/internal/coord"
 )
 
-// joinAge is by how much the answer to a JoinRequest may be out of date (Coordinator.Join).
+// joinAge is the maximum staleness of a response from Coordinator.Join.
 const joinAge = time.Second
 
-// JoinRequest asks for partitions in a producer's transaction.
+// JoinRequest adds partitions to a producer's transaction, like Kafka's AddPartitionsToTxn.
 type JoinRequest struct {
 	ID         string
 	ProducerID int64
@@ -28,8 +28,8 @@ type joinRequest struct {
 	done func(number int64, err error)
 }
 
-// Join answers with the number of the producer's ongoing transaction once that has the partitions,
-// or with ErrNotInTransaction.
+// Join adds or verifies the partitions, and calls done with the transaction's number: its start time, made
+// unique for the transactional id. A failed verification gives ErrNotInTransaction.
 //
 // The answer may be out of date by joinAge. This does no harm: the partition refuses batches with
 // the number of a transaction that has ended.
@@ -50,7 +50,7 @@ func (c *Coordinator) Join(req JoinRequest, done func(number int64, err error)) 
 	})
 }
 
-// runJoins runs the requests for partitions at the head of the queue, with one write for all.
+// runJoins handles the JoinRequests at the head of the queue, and persists them in one write.
 func (s *shard) runJoins(t *transaction) {
 	var adding []*joinRequest
 	var partitions []Partition
@@ -91,7 +91,7 @@ func (f *txnMetadata) checkProducer(producer int64, epoch int16) error {
 	switch {
 	case f.epoch < 0 || producer != f.producer:
 		return ErrUnknownProducer
-	case epoch != f.epoch, epoch > lastEpoch: // The epoch above the last one only fences.
+	case epoch != f.epoch, epoch > lastEpoch: // The highest epoch is reserved for fencing.
 		return ErrFenced
 	}
 	return nil

@@ -21,7 +21,8 @@ import (
 // Delegation tokens are not supported. The server answers like a Kafka cluster without
 // delegation.token.secret.key: DISABLED (61), or REQUEST_NOT_ALLOWED (64) to clients that have not
 // authenticated. The APIs exist because some consoles guess the cluster's version from its list of
-// APIs. Without these four they would take it for older than 1.1.
+// APIs. Without these four they would take it for older than 1.1. They require no ACL (free), and never
+// block (quick).
 
 func init() {
 	tokens := func(key, max int16, shape string, refuse func(kmsg.Request, auth.Principal, int16) kmsg.Response) {

@@ -25,7 +25,7 @@ import (
 //
 // A preferred election moves the leadership to the first of a partition's replicas. This node asks the
 // current leader to transfer leadership, and the answer comes when the new leader serves. An unclean
-// election discards replicas for good, which Kafka's tools do not expect. So it is refused unless the
+// election discards replicas permanently, which Kafka's tools do not expect. So it is refused unless the
 // request has adminapi.UncleanTag.
 
 func init() {

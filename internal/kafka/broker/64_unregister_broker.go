@@ -16,7 +16,7 @@ import (
 
 // UnregisterBroker (key 64), 0. KIP-500.
 //
-// The request removes a stopped node from the cluster for good. Unlike Kafka, Chronik refuses it
+// The request removes a stopped node from the cluster permanently. Unlike Kafka, Chronik refuses it
 // while the node runs or has replicas, because a replica counts for its partition's majority until
 // it has been moved to another node.
 //

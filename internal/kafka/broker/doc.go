@@ -14,8 +14,9 @@
 // To read the package, begin with api.go, which defines an API, and conn.go, which takes a request
 // through both stages. 12_heartbeat.go is a small API.
 //
-// An API's file has its versions, the shape of its requests, its permissions and its handler. To add
-// an API, add such a file and its test. Code that several APIs use is in
+// An API's file has its versions, the shape of its requests, its permissions and its handler. A shape, such
+// as "4 [ s 2 ]", is a wire layout in the notation that wire.Parse explains. To add an API, add such a file
+// and its test. Code that several APIs use is in
 //   - shared.go: nodes, replicas and lists of topics;
 //   - access.go: authorization checks and their errors;
 //   - admin.go: requests that change the cluster's metadata;

@@ -13,7 +13,7 @@ import (
 // A partition has no leader for some tenths of a second in two cases: it is new, and not every node
 // has heard of its first election; or its leader has died, and the next one is not elected yet.
 // Some clients treat an answer that names no leader as an error, and librdkafka then considers the
-// partition unknown for good. Kafka names the dead leader during that time, and clients that
+// partition unknown permanently. Kafka names the dead leader during that time, and clients that
 // believe it wait for connections that are never accepted.
 //
 // So a request for metadata waits a little for missing leaders. It does so once for each leader

@@ -30,7 +30,7 @@ type claim struct {
 	granted chan struct{} // closed with mu held
 }
 
-// NewLimit returns a limit of so many bytes.
+// NewLimit returns a limit of the given number of bytes.
 func NewLimit(clk clock.Clock, bytes int64) *Limit { return &Limit{clk: clk, limit: bytes} }
 
 // Add counts n bytes that are held already, even beyond the limit.

@@ -50,7 +50,7 @@ const latePeer = 500 * time.Millisecond
 // between nodes, together with the lists of partitions and of aborted transactions.
 const peerFetchBytes = transport.MaxBodyBytes / 2
 
-// A lowered limit in fetchSizes is at least leastFetchSize, and expires after fetchSizeLife. Small
+// leastFetchSize is the minimum of a lowered limit in fetchSizes, which expires after fetchSizeLife. Small
 // responses do not raise the limit, so without expiry it could block a large batch behind them forever.
 const leastFetchSize, fetchSizeLife = 128 << 10, time.Minute
 
@@ -81,7 +81,7 @@ func (s *fetchSizes) limit(node int32, now time.Time) fetchSize {
 	return s.m[node].at(now)
 }
 
-// late lowers a node's limit after a request for so many bytes got no answer within its grace. If
+// late lowers a node's limit after a request for the given number of bytes got no answer within its grace. If
 // longGrace has not helped, the next calls get request.RemoteGrace again: a client may give up during
 // longGrace, and must still get the records of other nodes while this one hangs.
 func (s *fetchSizes) late(node int32, asked int, grace time.Duration, now time.Time) {
@@ -100,7 +100,7 @@ func (s *fetchSizes) late(node int32, asked int, grace time.Duration, now time.T
 	s.m[node] = size
 }
 
-// quick raises a node's limit after an answer with so many bytes took little of its time.
+// quick raises a node's limit after an answer with the given number of bytes took little of its time.
 func (s *fetchSizes) quick(node int32, got int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

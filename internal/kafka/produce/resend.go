@@ -18,7 +18,7 @@ import (
 //
 // The batches stay in order for two reasons. The requests of a connection are finished one after
 // the other. And nothing new is sent on a broken route until the batches before it are settled
-// (proxy.Routes). A batch behind one that failed for good is not sent again, because it would
+// (proxy.Routes). A batch behind one that failed permanently is not sent again, because it would
 // overtake the client's own retry.
 
 // resendPause is the time between two attempts to send a batch. It doubles each time, up to

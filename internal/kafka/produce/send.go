@@ -34,7 +34,7 @@ func (c *produceCall) redirects(s *produceSlot) bool {
 }
 
 // enterRoute puts a batch on its route, to the current leader. It returns false if the batch must fail,
-// because one before it failed for good, or is not settled and can't be waited for.
+// because one before it failed permanently, or is not settled and can't be waited for.
 func (c *produceCall) enterRoute(ctx context.Context, i int) bool {
 	s, clk := &c.slots[i], c.e.env.Clock
 	raftGroup := s.part.Group

@@ -19,7 +19,7 @@ import (
 //   - It did not get through, because its leader is gone or has no capacity, and is certainly not
 //     in the log. It will be sent again when its request is finished. The client's next request
 //     waits until then: the connection is not read.
-//   - It failed for good. The batches after it fail too, until every batch on the route is
+//   - It failed permanently. The batches after it fail too, until every batch on the route is
 //     answered. A client that never pauses always has a batch on the route. So after failureAge
 //     its next batch waits until the route has ended, and begins a new one.
 //
@@ -45,7 +45,7 @@ type Routes struct {
 type route struct {
 	outstanding int
 	broken      bool      // a batch did not get through
-	failed      bool      // a batch failed for good
+	failed      bool      // a batch failed permanently
 	told        time.Time // when the client was first told of that; zero before
 	leader      Leader
 	// incarnation lets the leader's node distinguish this route from the next one to the same partition.
@@ -82,7 +82,7 @@ func (i *Incarnations) Next() uint32 { return uint32(i.n.Add(1)) }
 //   - wait is not nil: the batch was not added, because one before it did not get through, or is in
 //     flight to another leader, or failed long ago. The caller calls Enter again when wait is
 //     closed.
-//   - ok is false: the batch was added, and must fail because one before it failed for good.
+//   - ok is false: the batch was added, and must fail because one before it failed permanently.
 //   - ok is true: the batch was added, and may be sent.
 //
 // Leave must follow for every batch that was added.
@@ -185,7 +185,7 @@ func (rs *Routes) Fail(raftGroup uint64) {
 	}
 }
 
-// Failed says whether a batch on the route failed for good.
+// Failed says whether a batch on the route failed permanently.
 func (rs *Routes) Failed(raftGroup uint64) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

@@ -20,7 +20,7 @@ var versionsOfJava26 = map[int16]int16{10: 3, 22: 3, 24: 1, 25: 1, 26: 1, 28: 3}
 // leaveUnanswered closes a producer's connection without an answer, in proxy mode, if this node is
 // stopping and the answer would make the producer look for the coordinator. The connection would end
 // right after that answer. Java producers before 2.7 that see only one broker do not notice this, and
-// wait for ever (KAFKA-10520). Without an answer they connect again. Later versions are answered,
+// wait forever (KAFKA-10520). Without an answer they connect again. Later versions are answered,
 // because franz-go gives up if a connection's first request gets no answer.
 func (e *Env) leaveUnanswered(rc *Context, err error) {
 	if last, ok := versionsOfJava26[rc.Key]; !ok || rc.Version > last {

@@ -132,7 +132,7 @@ const (
 var errTLS = fmt.Errorf("%w: the client speaks TLS, and this listener does not: "+
 	"set the client's security.protocol to PLAINTEXT or SASL_PLAINTEXT, or connect it to another listener", ErrFrame)
 
-// ciphertext is the socket under a tls.Conn, which fails for good after a write that timed out. So
+// ciphertext is the socket under a tls.Conn, which fails permanently after a write that timed out. So
 // the time limits of writes are kept here: a write ends when everything is written, or when the
 // connection must end.
 type ciphertext struct {

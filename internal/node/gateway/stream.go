@@ -8,7 +8,7 @@ import (
 )
 
 // A stream sends the answers of reads as server-sent events, with their cursors as ids. A browser's EventSource
-// connects again when a stream ends, but gives up for good after an error status. So a retriable error is sent
+// connects again when a stream ends, but gives up permanently after an error status. So a retriable error is sent
 // as an event, even in place of the first answer.
 
 const (

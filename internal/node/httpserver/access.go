@@ -57,11 +57,11 @@ const (
 	passwordWait = 10 * time.Second
 	// refusalDelay is the time from the check of a wrong password to the answer.
 	refusalDelay = 100 * time.Millisecond
-	// probeWait bounds by how much a password delays the answer about a node's health.
+	// probeWait is the timeout for the password check of a health probe.
 	probeWait = 500 * time.Millisecond
 )
 
-// guard enforces the clients' access.
+// guard authenticates and authorizes HTTP requests. hosts and refuses are Config.Hosts and Config.ConsoleRefuses.
 type guard struct {
 	identities Identities
 	audit      *auth.Audit
@@ -74,7 +74,7 @@ func newGuard(cfg *Config) *guard {
 	return &guard{identities: cfg.Identities, audit: cfg.Audit, hosts: cfg.Hosts, refuses: cfg.ConsoleRefuses, checking: make(chan struct{}, 1)}
 }
 
-// refusal is the answer to a client that may not read something.
+// refusal is the HTTP error response to a denied request.
 type refusal struct {
 	status int
 	text   string
@@ -133,7 +133,7 @@ func (g *guard) only(a Access, next http.Handler) http.Handler {
 	})
 }
 
-// may reports whether a client is authorized for the detailed response. Health probes often have no
+// may reports whether a client is authorized for the detailed health response. Health probes often have no
 // credentials, so only a wrong password is audited as a failed authentication.
 func (g *guard) may(a Access, r *http.Request) bool {
 	if a == Everyone {
@@ -165,7 +165,7 @@ func refusalOf(err error) *refusal {
 	return said
 }
 
-// answer tells a program that it is refused.
+// answer writes the plain-text HTTP error response for err.
 func answer(w http.ResponseWriter, err error) {
 	said := refusalOf(err)
 	said.challenge(w)
@@ -194,7 +194,7 @@ func (g *guard) identify(r *http.Request) (auth.Principal, error) {
 	return "", errUnauthenticated
 }
 
-// check checks a password, after those of other clients.
+// check verifies a password. Only one check runs at a time, so it may have to wait.
 func (g *guard) check(ctx context.Context, user, password string) error {
 	wait, cancel := context.WithTimeout(ctx, passwordWait)
 	defer cancel()

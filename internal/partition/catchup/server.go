@@ -94,7 +94,7 @@ func (s *Server) Offered(index uint64) []byte {
 }
 
 // stateFor returns the state that a request asks for, nil if it is not kept any more. It keeps that
-// state for the follower: two slow followers would otherwise end each other's fetches for ever.
+// state for the follower: two slow followers would otherwise end each other's fetches forever.
 func (s *Server) stateFor(r *Request) []byte {
 	state := s.Offered(r.State)
 	s.mu.Lock()

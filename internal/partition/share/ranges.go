@@ -21,7 +21,8 @@ type ranges[V comparable] struct {
 	runs   int
 }
 
-// A block is split once it has more than maxBlock runs, and joins the next one below minBlock.
+// minBlock and maxBlock bound a block's size. A block is split once it has more than maxBlock runs, and
+// joins the next one below minBlock.
 const minBlock, maxBlock = 16, 64
 
 // blockAfter returns the index of the first block that ends above offset, or else of the last one.

@@ -21,7 +21,8 @@ func TestALaterCopyIsFencedIfItsTermIsLedAgain(t *testing.T) {
 	}
 }
 
-// With lateProbe, the later copy first gets the append that the leader sent before the writes.
+// ledAgain runs one case of the test above. With lateProbe, the later copy first gets the append that the
+// leader sent before the writes.
 func ledAgain(t *testing.T, writes int, lateProbe bool) {
 	fenced := map[int32]error{}
 	c := newCluster(t, 3, func(c *cluster) {

@@ -25,7 +25,7 @@ func (l *raftLogger) Warningf(format string, v ...any) { l.printf(warningLevel(f
 func (l *raftLogger) Error(v ...any)                   { l.print(slog.LevelError, v) }
 func (l *raftLogger) Errorf(format string, v ...any)   { l.printf(slog.LevelError, format, v) }
 
-// The library reports a broken invariant with Fatal or Panic. Both panic here, and the shard
+// Fatal and Panic are how the library reports a broken invariant. Both panic here, and the shard
 // recovers and fences the replica (Replica.guard).
 func (l *raftLogger) Fatal(v ...any)                 { panic(fmt.Sprint(v...)) }
 func (l *raftLogger) Fatalf(format string, v ...any) { panic(fmt.Sprintf(format, v...)) }

@@ -126,7 +126,7 @@ type Configuration struct {
 	Voters, Outgoing, Learners []uint64
 	Progress                   []Progress
 	// Presumed says that silent voters may be marked as active, because no majority has answered
-	// lately and their nodes are alive (rule 25). Such a voter may be fenced, or not open.
+	// recently and their nodes are alive (rule 25). Such a voter may be fenced, or not open.
 	Presumed bool
 }
 

@@ -151,7 +151,7 @@ func (ev *event) refuseSleep() {
 	}
 }
 
-// A KindSleep body has the term, and the index up to which everything is committed.
+// sleepSize is the size of a KindSleep body, which has the term, and the index up to which everything is committed.
 const sleepSize = 16
 
 func sleepBody(term, index uint64) []byte {

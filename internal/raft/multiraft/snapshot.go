@@ -20,7 +20,7 @@ import (
 //
 // Step 4 must happen for every attempt, because until then raft sends the follower no entries. So
 // the leader reports a failure if the follower is silent for snapshotTimeout (expireSnapshots), if
-// the offer was not sent (messageLost), and if the follower's node is down (peerDown) (rule 13).
+// the offer was not sent (messageLost), and if the follower's node is down (failSnapshots) (rule 13).
 
 // snapshotTimeout is after how many ticks without a report from the follower an attempt counts as
 // failed.

@@ -2,7 +2,7 @@
 //
 // Each node opens three streams to each of its peers: control (votes, heartbeats, responses), bulk
 // (log entries, segment bytes) and forward (requests that are handled in the order sent). gRPC
-// opens them all, on one connection that calls use as well. The frames of control and bulk then
+// opens them all, on one connection that RPCs (calls) use as well. The frames of control and bulk then
 // travel on connections of their own (frame_conn.go), so that neither waits behind other bytes. If
 // nothing but gRPC reaches the peer, they travel on their streams.
 //
@@ -18,8 +18,9 @@
 //   - Loss: a message may be lost. Handler.HandleDropped then reports it, once for each burst, Raft
 //     group and replica, and for every MsgSnap. Messages already handed to the socket when a stream
 //     breaks count as lost, although they may have arrived.
-//   - Identity: an envelope, call or forward reaches a Handler only if both nodes agree on the
-//     cluster id, its incarnation, the node ids and the protocol version.
+//   - Identity: a message (Envelope), call or forwarded request reaches a Handler only if both nodes agree on the
+//     cluster id, its incarnation (a random number that each disaster recovery replaces), the node ids and
+//     the protocol version.
 //   - Connection: a peer counts as connected while all its streams are open and it answers on them.
 //   - Bounds: Client.Send never blocks. Every queue has a limit in bytes, and every wait has a
 //     deadline.

@@ -17,7 +17,7 @@ type outboxStream struct {
 
 	// refused is set when the peer has refused a frame. If an entry was corrupt in this node's
 	// memory, its known checksum (Config.Checksum) does not match. The peer would refuse the same
-	// frame for ever, and block the messages of all Raft groups behind it. So on the next stream,
+	// frame forever, and block the messages of all Raft groups behind it. So on the next stream,
 	// checksums are at first computed from the bytes as they are. Then the entry arrives, and the
 	// follower finds the corruption before it applies the entry (docs/internals/raft.md, rule 19).
 	refused   bool

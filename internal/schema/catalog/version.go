@@ -14,8 +14,8 @@ import (
 	"github.com/chronik-go/chronik/internal/schema"
 )
 
-// Version is a schema under a subject, in the JSON of both the topic and the REST API. Those of a
-// Catalog never change.
+// Version is a schema registered under a subject. The _schemas topic and the REST API share its JSON form.
+// A Version that belongs to a Catalog is immutable.
 type Version struct {
 	Subject string `json:"subject,omitempty"`
 	Version int32  `json:"version,omitempty"`
@@ -31,7 +31,8 @@ type Version struct {
 	Deleted bool `json:"deleted,omitempty"`
 }
 
-// Reference is a version that a schema needs. Name is how the schema's text calls it.
+// Reference identifies a schema version that another schema imports. Name is the name used in the importing
+// schema's text.
 type Reference struct {
 	Name    string `json:"name"`
 	Subject string `json:"subject"`
@@ -49,7 +50,7 @@ func (v *Version) Normalize() {
 	v.Metadata, v.RuleSet = sorted(v.Metadata), sorted(v.RuleSet)
 }
 
-// sorted returns an object with sorted keys and without those that are null, nil for no object.
+// sorted sorts a JSON object's keys and drops its null fields. It returns nil if the input is not an object.
 func sorted(object json.RawMessage) json.RawMessage {
 	var fields map[string]any
 	if object == nil || json.Unmarshal(object, &fields) != nil || fields == nil {
@@ -93,7 +94,7 @@ func (v *Version) typedChecksum() string { return v.Checksum() + string(v.Schema
 // Property returns a property of the metadata, empty if there is none.
 func (v *Version) Property(name string) string {
 	var m struct{ Properties map[string]string }
-	_ = json.Unmarshal(v.Metadata, &m) // metadata of another form have none
+	_ = json.Unmarshal(v.Metadata, &m) // Malformed metadata has no properties.
 	return m.Properties[name]
 }
 
@@ -116,7 +117,7 @@ func ContextOf(subject string) string {
 	return context
 }
 
-// Qualify returns the subject that a name means in a context. The name may have its own.
+// Qualify returns the subject that a name means in a context. A context prefix in the name takes precedence.
 func Qualify(context, name string) string {
 	if strings.HasPrefix(name, ":.") {
 		context, name = Split(name)

@@ -13,8 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 )
 
-// The ACLs of a subject are those of the topic whose name is aclPrefix followed by the subject. No
-// real topic has such a name.
+// aclPrefix maps subjects to ACL resources. The ACLs of a subject are those of the topic whose name is
+// aclPrefix followed by the subject. No real topic has such a name.
 const aclPrefix = metadata.SchemasTopic + "/"
 
 // Permissions decide what a client may do. Without a Policy it may do everything.

@@ -61,8 +61,9 @@ var ErrTooLarge = &Refusal{
 		"move types into schemas of their own, and name those as references",
 }
 
-// Some clients look for the exact words of the errors about missing schemas, subjects and versions.
-// Programs also match the opening words of the other messages that begin with a capital.
+// errNoSchema reports a missing schema. Some clients look for the exact words of the errors about missing
+// schemas, subjects and versions. Programs also match the opening words of the other messages that begin
+// with a capital.
 var errNoSchema = refuse(noSchema, "Schema not found")
 
 func errNoSubject(subject string) error { return refuse(noSubject, "Subject '%s' not found.", subject) }

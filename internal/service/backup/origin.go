@@ -14,7 +14,7 @@ import (
 // parallelLookups is how many partitions' newest lists are looked for at a time.
 const parallelLookups = 64
 
-// restoredTopic returns the request that creates a topic from its pins, in a cluster with so many
+// restoredTopic returns the request that creates a topic from its pins, in a cluster with the given number of
 // nodes. foreign says that the pins are in the bucket of --restore-from.
 func restoredTopic(t objformat.Topic, foreign bool, nodes int) controller.NewTopic {
 	origin := &metadata.Origin{Topic: t.ID, Foreign: foreign}

@@ -63,7 +63,7 @@ type memberGoal struct {
 	// MayAddLearner says whether a Raft group without learners may get one at this moment. It
 	// bounds how many groups catch up at a time, because that takes bandwidth. The others of the
 	// group follow without asking: if each had to, groups that have got one could wait for each
-	// other for ever. Nil allows it always.
+	// other forever. Nil allows it always.
 	MayAddLearner func() bool
 	// SkipsAbsent says that the change does not wait for a new voter that can't be reached, if the
 	// other future voters are more than a majority. One absent node would otherwise keep all other

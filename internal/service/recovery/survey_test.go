@@ -9,7 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
-// The partition of these tests is t-0 with the Raft group 7. It has the replicas 11, 12 and 13 on the
+// testGroup is the Raft group of t-0, the partition of these tests. It has the replicas 11, 12 and 13 on the
 // nodes 1, 2 and 3. Node 9 makes the survey, and reaches all nodes but those that are down.
 const testGroup = 7
 

@@ -53,7 +53,7 @@
 //
 // # Schemas
 //
-//   - An id means one schema for ever, and every node finds a registered one (clients.SchemaLoad).
+//   - An id means one schema forever, and every node finds a registered one (clients.SchemaLoad).
 //
 // # Authorization and quotas
 //

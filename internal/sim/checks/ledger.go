@@ -27,7 +27,8 @@ type Ledger struct {
 	w *Model
 	// Losses counts the times that nodes were lost.
 	Losses int
-	// TornReported says that a node has reported a transaction as possibly torn.
+	// TornReported says that a node has reported a transaction as possibly torn: aborted in one partition, but
+	// committed in others.
 	TornReported bool
 
 	sent    []*Entry
@@ -41,12 +42,12 @@ type Entry struct {
 	Value  string
 	Offset int64    // -1 until it is acknowledged
 	In     *Outcome // nil outside a transaction
-	atRisk bool     // at some loss, neither a survivor nor the bucket has held it
+	atRisk bool     // At a quorum loss, it was neither on a surviving node nor in object storage.
 }
 
 // Outcome is what a producer knows of the end of its transaction.
 type Outcome struct {
-	Losses                 int // at its beginning
+	Losses                 int // Ledger.Losses when the transaction began
 	CommitAsked, Committed bool
 }
 
@@ -62,7 +63,7 @@ func (l *Ledger) Send(tp record.TopicPartition, in *Outcome, padding int) *Entry
 	return e
 }
 
-// Given notes a number that the cluster must give out only once.
+// Given records an identifier that the cluster has allocated, and fails the run if it is a duplicate.
 func (l *Ledger) Given(format string, args ...any) {
 	number := fmt.Sprintf(format, args...)
 	if l.numbers[number] {
@@ -72,12 +73,12 @@ func (l *Ledger) Given(format string, args ...any) {
 }
 
 func valueIn(batch []byte) (value string) {
-	_ = record.Records(batch, 1<<20, func(r record.Record) error { value = string(r.Value); return nil }) // else it is unknown
+	_ = record.Records(batch, 1<<20, func(r record.Record) error { value = string(r.Value); return nil }) // A corrupt batch yields "".
 	return value
 }
 
-// Lose notes that all other nodes than the survivors are lost at this moment. The replicas that
-// a move takes away do not count.
+// Lose records the loss of all nodes except the survivors, and marks the records that may be lost with
+// them. It ignores the replicas that the reassignment move removes.
 func (l *Ledger) Lose(img *metadata.Image, survivors []*engine.Node, topics []string, move controller.Reassignment) {
 	l.Losses++
 	flushed, logged := map[record.TopicPartition]int64{}, map[string]bool{}
@@ -113,8 +114,8 @@ func (l *Ledger) Lose(img *metadata.Image, survivors []*engine.Node, topics []st
 	}
 }
 
-// listedEnds returns the end offsets of some topics' newest object lists, if the cluster has an object
-// store.
+// listedEnds returns each partition's end offset in object storage, according to its newest object list. It
+// returns nil if the cluster has no object store.
 func (l *Ledger) listedEnds(img *metadata.Image, topics []string) map[record.TopicPartition]int64 {
 	if l.w.Config.Store == nil {
 		return nil
@@ -168,7 +169,8 @@ func (l *Ledger) Check(p *partition.Partition, rec metadata.Recovery) {
 	if err != nil {
 		l.w.Fail("%v: %v", tp, err)
 	}
-	// The markers behind the end of an imported list are lost, but its objects know the outcomes.
+	// A partition restored from object storage lacks the transaction markers after the last uploaded offset.
+	// The uploaded objects still record which transactions were aborted.
 	for _, offset := range slices.Sorted(maps.Keys(unmarked)) {
 		got, err := fetch(partition.FetchRequest{Offset: offset, MaxBytes: 1})
 		if err != nil || offset >= p.Tier().LocalStart() {

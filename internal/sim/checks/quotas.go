@@ -166,7 +166,7 @@ type usage struct {
 	clients map[Who]bool
 }
 
-// spend adds a use of so many seconds at a time when the quota is rate.
+// spend adds a use of the given number of seconds at a time when the quota is rate.
 func (u *usage) spend(now time.Time, rate, seconds float64) {
 	for _, d := range []*debt{&u.least, &u.most} {
 		d.advance(now, rate)

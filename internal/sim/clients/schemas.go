@@ -13,7 +13,7 @@ import (
 )
 
 // SchemaLoad registers, reads and deletes schemas on all nodes. It checks that an id means one
-// schema for ever, that a schema keeps its id and version, and that every node finds answered ids.
+// schema forever, that a schema keeps its id and version, and that every node finds answered ids.
 type SchemaLoad struct {
 	w       *Load
 	texts   map[string]string // by the path that finds an id
@@ -80,7 +80,7 @@ func pathOfID(v catalog.Version) string {
 	return fmt.Sprintf("/contexts/%s/schemas/ids/%d", map[string]string{"": ".", ":.c:": ".c"}[catalog.ContextOf(v.Subject)], v.ID)
 }
 
-// step registers a schema. Either other clients may register it too, or it is deleted for good.
+// step registers a schema. Either other clients may register it too, or it is deleted permanently.
 func (l *SchemaLoad) step(c *Client, unique string) {
 	subject, mark, passing := engine.Pick(c.Rand, "a", "b", ":.c:a"), fmt.Sprint(len(l.kept)/3), c.Rand.IntN(4) == 0
 	if passing {

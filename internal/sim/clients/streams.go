@@ -15,8 +15,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 
-// All subtopologies share these topics, so that a run has many tasks and few partitions. The
-// offsets of the input belong to the last subtopology.
+// streamsInput and streamsChangelog are shared by all subtopologies, so that a run has many tasks and few
+// partitions. The offsets of the input belong to the last subtopology.
 const streamsInput, streamsChangelog = "stream", "stream-changelog"
 
 // StreamsLoad is an application whose threads speak the streams protocol as Java's do. Until the

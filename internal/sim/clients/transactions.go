@@ -297,7 +297,7 @@ const (
 	endedWithin = 10 * time.Second // for a transaction to end after its timeout
 )
 
-// finish makes a last transaction, and often leaves another one open for good.
+// finish makes a last transaction, and often leaves another one open permanently.
 func (p *txnProducer) finish() {
 	p.timeout, p.raises = lastTimeout, false
 	for committed := false; !committed; {

@@ -53,7 +53,7 @@ const (
 	Member    Standing = iota
 	Restored           // its disk was replaced by an old copy: it must stop
 	Removed            // from the cluster, which must refuse its data directory
-	Discarded          // switched off for good
+	Discarded          // switched off permanently
 )
 
 // String describes the node, as in "node 3 is removed".
@@ -173,7 +173,7 @@ func (n *Node) Image() *metadata.Image { return n.Process.Core.Metadata().Image(
 // Up returns whether a process runs on the node. It may be paused.
 func (n *Node) Up() bool { return n.Process != nil && !n.Process.Dead }
 
-// Boot starts a process on the node. If cut is not negative the power fails after so many disk
+// Boot starts a process on the node. If cut is not negative the power fails after the given number of disk
 // operations, and keep decides which writes survive on the disk.
 func (n *Node) Boot(cut int, keep vfs.PowerCut) {
 	w := n.w
@@ -441,7 +441,7 @@ func (p *Process) cutAround(probability float64, operations int) bool {
 	return true
 }
 
-// CutPowerAfter lets the power fail after so many disk operations of the process. keep decides
+// CutPowerAfter lets the power fail after the given number of disk operations of the process. keep decides
 // which writes survive on the disk.
 func (p *Process) CutPowerAfter(operations int, keep vfs.PowerCut) {
 	p.cut, p.cutKeep = operations, keep

@@ -126,7 +126,7 @@ func (o *operator) startRefused(n *engine.Node) {
 	}
 }
 
-// switchOff stops a node for ever.
+// switchOff stops a node forever.
 func (o *operator) switchOff(n *engine.Node) {
 	if n.Process != nil {
 		n.Kill()

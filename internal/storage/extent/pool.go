@@ -285,7 +285,7 @@ func (p *Pool) evicted(name string, size int64) bool {
 	return vfs.Evict(f, size)
 }
 
-// wanted says whether the log has needed an extent lately.
+// wanted says whether the log has needed an extent recently.
 func (p *Pool) wanted(now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -147,7 +147,7 @@ func ParseTime(text string, now time.Time) (t time.Time, local, ok bool) {
 	return time.Time{}, false, false
 }
 
-// midnight returns the beginning of a day, so many days after today.
+// midnight returns the beginning of a day, the given number of days after today.
 func midnight(now time.Time, days int) time.Time {
 	y, m, d := now.Date()
 	return time.Date(y, m, d+days, 0, 0, 0, 0, now.Location())

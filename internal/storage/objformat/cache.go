@@ -172,7 +172,7 @@ func (c *Cache) download(r request, now time.Time) error {
 	return p.pending
 }
 
-// shrink evicts parts until at most so many bytes are left. If that is not possible, it evicts
+// shrink evicts parts until at most the given number of bytes are left. If that is not possible, it evicts
 // nothing and returns false. mu is held.
 func (c *Cache) shrink(bytes int64, now time.Time) bool {
 	var victims []*part

@@ -11,9 +11,9 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// Kafka clients write snappy in two forms: as a single block, or in the framing of snappy-java
-// ("xerial"), which the Java client, librdkafka and franz-go use. The framing has a magic of 8
-// bytes, two versions of 4 bytes each, and then blocks, each after its length in 4 bytes.
+// xerialMagic begins framed snappy data. Kafka clients write snappy in two forms: as a single block, or in
+// the framing of snappy-java ("xerial"), which the Java client, librdkafka and franz-go use. The framing
+// has a magic of 8 bytes, two versions of 4 bytes each, and then blocks, each after its length in 4 bytes.
 var xerialMagic = []byte{0x82, 'S', 'N', 'A', 'P', 'P', 'Y', 0}
 
 const (

@@ -8,7 +8,7 @@ import (
 )
 
 // Retention removes whole segments, once enough records follow them. A full disk takes no more
-// records, so a large last segment would stay for ever. Therefore the log start may move into a
+// records, so a large last segment would stay forever. Therefore the log start may move into a
 // segment that is far above segment.bytes, and a node with a full disk copies the rest of it.
 
 // maxShortened is the largest rest that Shorten copies, in bytes.

@@ -65,7 +65,7 @@ func (r *reader) seek(offset int64) error {
 	return nil
 }
 
-// ends appends to list the ends of the next blocks, as far as they have at most so many bytes
+// ends appends to list the ends of the next blocks, as far as they have at most the given number of bytes
 // together and lie below the offset limit. It stops at an unusable page.
 func (r *reader) ends(list []seal.Mark, most, limit int64) []seal.Mark {
 	for at := r.at; at.Offset < r.index.End.Offset; {

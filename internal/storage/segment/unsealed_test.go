@@ -47,9 +47,9 @@ func loadOlder(from fs.FS) *older {
 	return o
 }
 
-// testdata/releases.zip has directories that this package of each release has written. Each got 27
-// batches with repeated keys, tombstones, four leader epochs and, since 0.2.0, aborted
-// transactions:
+// eachOlder iterates over testdata/releases.zip, which has directories that this package of each release
+// has written. Each got 27 batches with repeated keys, tombstones, four leader epochs and, since 0.2.0,
+// aborted transactions:
 //
 //   - stopped was closed.
 //   - compacted was closed after two passes, of which the second has removed tombstones.

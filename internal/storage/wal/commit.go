@@ -37,7 +37,7 @@ type writer struct {
 	unreadable uint32     // the latest file in which the scrubber has found an unreadable block
 	// carryCredit is how many bytes may be written to carry groups forward: four for each byte of
 	// other writes, and the size of a file at Open. If the live records of all groups exceed
-	// MaxBytes, they would otherwise be carried forward for ever, and Close would not return.
+	// MaxBytes, they would otherwise be carried forward forever, and Close would not return.
 	carryCredit int64
 	anchor      anchor
 

@@ -423,7 +423,7 @@ func (l *Log) failure() error {
 	return l.err
 }
 
-// fail stops the log for good. The current or the next Step passes the error to all pending writes.
+// fail stops the log permanently. The current or the next Step passes the error to all pending writes.
 func (l *Log) fail(err error) {
 	l.mu.Lock()
 	if l.err == nil {

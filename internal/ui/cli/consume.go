@@ -378,7 +378,7 @@ func (r *reader) flush() error {
 var errNoCause = errors.New("chronik group describe shows its members, and chronik cluster status the cluster's problems")
 
 // poll waits for records: with --until-end until none have come for quietFor, with --group for
-// --timeout, otherwise for ever.
+// --timeout, otherwise forever.
 func (r *reader) poll(ctx context.Context) (kgo.Fetches, error) {
 	if probed := r.probed; probed != nil {
 		r.probed = nil

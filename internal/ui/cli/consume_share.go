@@ -76,7 +76,7 @@ func (c *consuming) shareOptions() ([]kgo.Opt, error) {
 		})}, nil
 }
 
-// checkQueue finds the mistakes after which the client would wait for ever, and not say why.
+// checkQueue finds the mistakes after which the client would wait forever, and not say why.
 func (r *reader) checkQueue(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, r.c.timeout)
 	defer cancel()

@@ -31,7 +31,8 @@ func podCommand() *cobra.Command {
 	return cmd
 }
 
-// conclusiveView connects anew, because pods change their addresses, and asks for the cluster's state.
+// conclusiveView fetches the cluster's state, and fails if that does not show which nodes the quorums
+// depend on. It reconnects each time, because pod addresses change.
 func (o *options) conclusiveView(cmd *cobra.Command) (*client.Overview, error) {
 	s, ctx, done, err := o.open(cmd, false)
 	if err != nil {
@@ -102,8 +103,9 @@ func podHold(o *options) *cobra.Command {
 	return cmd
 }
 
-// hold needs two consecutive successful checks, because the cluster takes a moment to notice that a node
-// has stopped. Kubernetes shows its error as an event, and stops the node in any case.
+// hold waits until the node can stop without loss of quorum. It needs two consecutive successful checks,
+// because the cluster takes a moment to notice that a node has stopped. Kubernetes shows its error as an
+// event, and stops the node in any case.
 func (o *options) hold(cmd *cobra.Command, node int32) error {
 	answered := time.Now()
 	reason := "the cluster has not answered"
@@ -129,7 +131,7 @@ func (o *options) hold(cmd *cobra.Command, node int32) error {
 	return nil
 }
 
-// outOfService says whether the pod's own node does not listen, or has lost its name because the
+// outOfService says whether the pod's own node does not listen, or has lost its DNS name because the Helm
 // release is being uninstalled.
 func (o *options) outOfService(ctx context.Context) bool {
 	conn, err := (&net.Dialer{Timeout: o.timeout}).DialContext(ctx, "tcp", o.brokers)

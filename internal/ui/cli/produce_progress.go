@@ -9,7 +9,7 @@ import (
 // acknowledged in another order than they were sent.
 type progress struct {
 	mu     sync.Mutex
-	first  int          // so many records from the beginning of the input are written without a gap
+	first  int          // this many records from the beginning of the input are written without a gap
 	beyond map[int]bool // the numbers of written records after the gap
 	open   int          // records that were sent, and are not acknowledged
 }

@@ -18,10 +18,10 @@ import (
 
 // There may be no record just before the end of a partition: compaction removes records,
 // transactions end with control batches, and records can be deleted while they are read. The client
-// skips all that silently, so a reader that waited for the record before the end would wait for
-// ever. When no records have come for quietFor, the reader asks the leaders for the batches between
-// its position and the end. It prints the records that these probes find: they count against the
-// fetch quota for which the client may be waiting.
+// skips all that silently, so a reader that waited for the record before the end would wait forever. When
+// no records have come for quietFor, the reader asks the leaders for the batches between its position and
+// the end. It prints the records that these probes find: they count against the fetch quota for which the
+// client may be waiting.
 
 const (
 	quietFor   = 250 * time.Millisecond
@@ -29,7 +29,7 @@ const (
 )
 
 // approachEnds runs after each poll of a reader with --until-end. It returns an error if no records
-// have come for --timeout and a partition can't be read. The client would try again for ever.
+// have come for --timeout and a partition can't be read. The client would try again forever.
 func (r *reader) approachEnds(ctx context.Context, fetches kgo.Fetches) error {
 	if !fetches.Empty() {
 		// New records of finished partitions would keep the polls from ever being empty.

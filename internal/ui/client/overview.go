@@ -20,7 +20,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// Remove removes a stopped node from the cluster for good.
+// Remove removes a stopped node from the cluster permanently.
 func (s *Cluster) Remove(ctx context.Context, id int32) error {
 	req := kmsg.NewPtrUnregisterBrokerRequest()
 	req.BrokerID = id

@@ -21,7 +21,7 @@ type Cluster struct {
 	*client.Cluster
 	// User is the name by which the cluster knows this client, as far as the client can tell.
 	User string
-	// PlanReplicas returns the moves that give each partition of a topic so many replicas.
+	// PlanReplicas returns the moves that give each partition of a topic the given number of replicas.
 	PlanReplicas func(ctx context.Context, topic string, replicas int) (kadm.AlterPartitionAssignmentsReq, error)
 }
 

@@ -75,7 +75,7 @@ type Console struct {
 	exports   chan struct{} // and for each export
 	requeues  chan struct{} // and for the one run that queues dead letters again
 	followers followLimiter
-	version   string // of the files below ui, for their addresses
+	version   string // of the files below ui, for their URLs
 	templates templates
 	given     givenSchemas
 }

@@ -22,9 +22,9 @@ import (
 // on every node and can be shared in a link.
 
 const (
-	// maxPacked bounds a schema in an address: the header of a request has 16 KB.
+	// maxPacked limits the size of a schema in a URL, because request headers are limited to 16 KB.
 	maxPacked = 10 << 10
-	// maxGiven is for how many schemas in addresses the result of reading them is kept.
+	// maxGiven is the capacity of the givenSchemas cache.
 	maxGiven = 64
 )
 
@@ -32,7 +32,7 @@ const (
 // type, which may be empty.
 type given struct{ Text, Message string }
 
-// pack writes a schema for an address.
+// pack compresses and encodes a schema for use in a URL.
 func (g given) pack() (string, error) {
 	if strings.TrimSpace(g.Text) == "" {
 		return "", nil
@@ -62,11 +62,11 @@ func unpack(s string) (given, error) {
 	return given{Text: text, Message: message}, nil
 }
 
-// named says whether the text is the name of a schema in the registry: one word, which no schema
-// is.
+// named reports whether the text names a schema in the registry. A name is a single word, which a schema
+// definition never is.
 func (g given) named() bool { return !strings.ContainsAny(g.Text, " \t\n{[\"") }
 
-// givenSchemas has schemas from addresses that were read lately.
+// givenSchemas caches the parsed schemas of recent URLs.
 type givenSchemas struct {
 	mu sync.Mutex
 	by map[string]*schema.Schema
@@ -163,7 +163,8 @@ func (d *decoder) record(r *kgo.Record) {
 	}
 }
 
-// part decodes a part with a schema, or else with the one that it names. Without both it is nil.
+// part decodes a record's key or value. If no schema is passed, it looks up the schema id in the record. It
+// returns nil if it finds no schema.
 func (d *decoder) part(r *kgo.Record, part client.Part, of *schema.Schema) (_ []byte, err error) {
 	id, b, framed := part.Framed(r)
 	if of == nil && framed {
@@ -202,7 +203,7 @@ func (d *decoder) byID(id client.SchemaID, part client.Part) (of *schema.Schema,
 	return of, err
 }
 
-// remark says why values are shown as they are, empty if there is nothing to say.
+// remark explains why some values were not decoded, or returns "".
 func (d *decoder) remark() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()

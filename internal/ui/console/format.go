@@ -136,7 +136,7 @@ func hidden(r rune) bool {
 	return unicode.Is(unicode.Cc, r) || unicode.Is(unicode.Cf, r) && r != '\u200d' || r == '\u2028' || r == '\u2029'
 }
 
-// path returns the address of a page with parameters: path "/topic" "name" $name. Names are
+// path returns the URL of a page with parameters: path "/topic" "name" $name. Names are
 // parameters and not parts of the path, because browsers resolve ".." there.
 func path(to string, pairs ...any) template.URL {
 	q := url.Values{}

@@ -8,15 +8,15 @@ import (
 	"strings"
 )
 
-// Code and templates write addresses from the console's root, such as /topics. The browser gets
+// Code and templates write URLs from the console's root, such as /topics. The browser gets
 // them relative to its page, so the console works below any prefix that a proxy removes.
 
-// rootOf returns the address of the console's root as seen from the page of a request.
+// rootOf returns the URL of the console's root as seen from the page of a request.
 func rootOf(r *http.Request) string {
 	return cmp.Or(strings.Repeat("../", max(strings.Count(r.URL.EscapedPath(), "/")-1, 0)), "./")
 }
 
-// relative rewrites the addresses in a template's output. Users' text can't look like an attribute
+// relative rewrites the URLs in a template's output. Users' text can't look like an attribute
 // there, because its quotes are escaped.
 func relative(page []byte, root string) []byte {
 	for _, attribute := range []string{` href="`, ` action="`, ` src="`, ` data-follow="`} {
@@ -25,7 +25,7 @@ func relative(page []byte, root string) []byte {
 	return page
 }
 
-// redirect leads to a page after a form. http.Redirect would make the address absolute.
+// redirect leads to a page after a form. http.Redirect would make the URL absolute.
 func redirect(w http.ResponseWriter, r *http.Request, to string) {
 	w.Header().Set("Location", rootOf(r)+strings.TrimPrefix(to, "/"))
 	w.WriteHeader(http.StatusSeeOther)

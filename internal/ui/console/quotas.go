@@ -16,7 +16,7 @@ type quotasPage struct {
 
 type quotaRow struct {
 	Who    string
-	Edit   string   // the address of the page that changes them
+	Edit   string   // the URL of the page that changes them
 	Limits []string // in the order of client.QuotaKinds
 }
 

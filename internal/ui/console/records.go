@@ -52,11 +52,11 @@ type recordsPage struct {
 	Partition  string
 	Partitions []int32
 	Records    []row
-	Next       string // the address of the next page
+	Next       string // the URL of the next page
 	Searched   int64
 	Back       time.Time
 	Spent      bool
-	Follow     string // the address of the records written from now on, which begin at Since
+	Follow     string // the URL of the records written from now on, which begin at Since
 	Since      string
 	Help       string
 	Order      string // "oldest", or empty for the newest first
@@ -241,12 +241,12 @@ func records(r *request) (view, error) {
 	return view{Title: visible(t.Name), Nav: "Topics", Data: p}, nil
 }
 
-// link returns an address with the page's search and further parameters.
+// link returns a URL with the page's search and further parameters.
 func (p recordsPage) link(to string, more ...any) template.URL {
 	return path(to, append(more, "name", p.Topic.Name, "find", p.Find, "partition", p.Partition, "schema", p.Schema, "order", p.Order)...)
 }
 
-// Export returns the address of all matches as a file.
+// Export returns the URL of all matches as a file.
 func (p recordsPage) Export(format string) template.URL {
 	return p.link("/topic/export", "from", p.From, "format", format)
 }

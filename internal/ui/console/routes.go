@@ -38,7 +38,7 @@ func (c *Console) routes() {
 		c.show(p.path, p.template, p.page)
 	}
 	c.show("/schema/new", "version", newVersion)
-	c.showFor("POST /schema/new", "version", checkVersion) // A schema is too long for an address.
+	c.showFor("POST /schema/new", "version", checkVersion) // A schema is too long for a URL.
 	c.do("/schema/register", registerVersion)
 	for path, f := range map[string]change{
 		"/topics": createTopic, "/topic/write": writeRecord, "/topic/schema": decode, "/moves": pauseMoves,
@@ -63,7 +63,7 @@ func (c *Console) routes() {
 	}
 }
 
-// file serves the style sheet and the script. Their addresses change with their content, so
+// file serves the style sheet and the script. Their URLs change with their content, so
 // browsers may keep them.
 func (c *Console) file(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("file")

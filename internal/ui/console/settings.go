@@ -42,7 +42,7 @@ func described(c client.Config, table *config.Table) setting {
 	return out
 }
 
-// sources says where a config is set, in words.
+// sourceName returns the display name of a config source.
 func sourceName(s string) string {
 	for prefix, name := range map[string]string{"DYNAMIC_TOPIC": "this topic", "DYNAMIC_BROKER": "this node",
 		"DYNAMIC_DEFAULT": "all nodes", "STATIC": "the server's start", "DEFAULT": "default",
@@ -170,7 +170,7 @@ type editPage struct {
 	Valid string
 }
 
-// table returns the configs that a page is about: those of a topic, or of the resource named by the
+// configsOf returns the configs that a page is about: those of a topic, or of the resource named by the
 // parameter of.
 func (r *request) configsOf(of string) (now []client.Config, table *config.Table, back string, err error) {
 	if topic, ok := strings.CutPrefix(of, "topic:"); ok {

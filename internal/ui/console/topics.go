@@ -137,7 +137,7 @@ func createTopic(r *request) (string, error) {
 	return string(path("/topic", "name", name)), nil
 }
 
-// countOrDefault reads a positive number of so many bits from a form, and -1 from an empty field.
+// countOrDefault reads a positive number of the given number of bits from a form, and -1 from an empty field.
 func countOrDefault(r *request, field string, bits int) (int64, error) {
 	text := strings.TrimSpace(r.FormValue(field))
 	if text == "" {

@@ -120,7 +120,7 @@ func (in *invocation) options() ([]kgo.Opt, error) {
 // pause is the time between two attempts to reach a broker.
 const pause = 200 * time.Millisecond
 
-// connect waits until the cluster has so many brokers, and returns them.
+// connect waits until the cluster has the given number of brokers, and returns them.
 func (in *invocation) connect(ctx context.Context, brokers int) (kadm.Metadata, error) {
 	options, err := in.options()
 	if err != nil {

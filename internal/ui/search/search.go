@@ -100,7 +100,7 @@ func (s *Search) Reading() string {
 	return fmt.Sprintf("Read as the text %v, in upper or lower case.", s.text)
 }
 
-// Doubts names likely mistakes in sentences, judging by the search and by the records so far.
+// Doubts names likely mistakes in sentences, based on the search and on the records so far.
 func (s *Search) Doubts() (all []string) {
 	if s.text.found.Load() || s.equation != nil && s.equation.has(matched) {
 		return nil

@@ -135,7 +135,7 @@ func (e env) commit(ctx context.Context) (string, error) {
 	if err := e.write(ctx, topic, "none", strings.NewReader(lines(0, 1000))); err != nil {
 		return "", err
 	}
-	// kcat commits the printed records when it ends, here after so many records.
+	// kcat commits the printed records when it ends, here after the given number of records.
 	part := func(args ...string) (string, error) {
 		return e.read(ctx, append(args, "-X", "auto.offset.reset=earliest", "-f", `%s\n`, topic)...)
 	}

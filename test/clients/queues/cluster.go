@@ -18,7 +18,7 @@ import (
 	"github.com/chronik-go/chronik/test/harness"
 )
 
-// The clients' user may read the topics and groups whose names begin with "jobs".
+// user is the clients' principal. It may read the topics and groups whose names begin with "jobs".
 const user, password = "worker", "a long password"
 
 // loginFile has that login for Java.

@@ -35,8 +35,8 @@ users: [{name: plane, user: {token: %q}}]
 contexts: [{name: plane, context: {cluster: plane, user: plane}}]
 `
 
-// The command lines of the control plane. The machines send no heartbeats, so nothing may judge them by that.
-// Without the translation of WebSockets, the kubelet needs no SPDY for kubectl exec.
+// The command lines of the control plane. The machines send no heartbeats, so nothing may use heartbeats to
+// check their health. Without the translation of WebSockets, the kubelet needs no SPDY for kubectl exec.
 const (
 	etcd = `etcd --data-dir etcd --unsafe-no-fsync --listen-client-urls http://127.0.0.1:2379
 		--advertise-client-urls http://127.0.0.1:2379 --listen-peer-urls http://127.0.0.1:2380`

@@ -113,7 +113,7 @@ func union(list []*mutants.Mutant) []mutants.Catch {
 	return out
 }
 
-// try plants a mutant, runs the tests, and removes it again.
+// try applies a mutant, runs the tests, and removes it again.
 func (t *tree) try(ctx context.Context, m *mutants.Mutant) (v mutantResult) {
 	v = mutantResult{m: m, how: "ERROR"}
 	began := time.Now()
@@ -131,7 +131,7 @@ func (t *tree) try(ctx context.Context, m *mutants.Mutant) (v mutantResult) {
 	return v
 }
 
-// tests finds the test that catches the planted mutant.
+// tests finds the test that catches the applied mutant.
 func (t *tree) tests(ctx context.Context, m *mutants.Mutant, undo func()) (v mutantResult) {
 	v = mutantResult{m: m, how: "ERROR"}
 	for _, c := range m.Catch {
@@ -203,7 +203,7 @@ func concerned(m *mutants.Mutant) []string {
 	return slices.DeleteFunc(out, func(pkg string) bool { return strings.HasPrefix(pkg, "./cmd") })
 }
 
-// change plants a mutant, and returns a function that removes it. That may be called more than once.
+// change applies a mutant, and returns a function that removes it. That may be called more than once.
 func (t *tree) change(m *mutants.Mutant) (undo func(), err error) {
 	if t.switches[m] {
 		t.chosen = m.ID
@@ -217,7 +217,7 @@ func (t *tree) change(m *mutants.Mutant) (undo func(), err error) {
 	return t.write(files)
 }
 
-// addSwitches plants as many of the mutants as it can behind switches. They stay until a mutant needs
+// addSwitches applies as many of the mutants as it can behind switches. They stay until a mutant needs
 // a change of the files.
 func (t *tree) addSwitches(list []*mutants.Mutant) error {
 	files, planted, err := mutants.Switches(t.dir, list)

@@ -46,7 +46,7 @@ func (ch *Change) EpochFirst() {
 // Undo reverts the group to its state before the change.
 func (ch *Change) Undo() { ch.undoTo(0, 0) }
 
-// undoTo reverts the change to the point at which it had so many records and undo functions.
+// undoTo reverts the change to the point at which it had the given number of records and undo functions.
 func (ch *Change) undoTo(records, undo int) {
 	for i := len(ch.undo) - 1; i >= undo; i-- {
 		ch.undo[i]()

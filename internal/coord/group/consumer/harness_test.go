@@ -35,7 +35,7 @@ func (w *world) topics(topics ...Topic) {
 	w.env.Topics = NewTopics(version, slices.Clone(topics))
 }
 
-// Write adds the records of a change to the log.
+// write adds the records of a change to the log.
 func (w *world) write(ch *Change) { w.log = append(w.log, ch.Records...) }
 
 // reload replaces the group by one that is restored from the log, as another coordinator would have

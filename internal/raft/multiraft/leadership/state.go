@@ -56,7 +56,7 @@ type State struct {
 	degradedLeader, deposeFrom uint64
 
 	// A leader's knowledge of its followers.
-	answered   uint64            // a bit for each voter that has answered lately
+	answered   uint64            // a bit for each voter that has answered recently
 	majorityAt uint64            // the tick at which a majority had last answered
 	keptAt     uint64            // the tick at which silent ones were last counted as active
 	reports    map[uint64]report // of ineligible ones, by replica
@@ -114,10 +114,10 @@ func (s *State) HeardEligibility(replica uint64, health Health, now uint64) {
 	s.reports[replica] = report{health, now + reportLifetime}
 }
 
-// Ineligible says whether another replica has lately reported that it should not lead.
+// Ineligible says whether another replica has recently reported that it should not lead.
 func (s *State) Ineligible(replica, now uint64) bool { return s.reports[replica].until > now }
 
-// Damaged says whether another replica has lately reported corruption.
+// Damaged says whether another replica has recently reported corruption.
 func (s *State) Damaged(replica, now uint64) bool {
 	return s.Ineligible(replica, now) && s.reports[replica].health == Damaged
 }

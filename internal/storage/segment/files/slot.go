@@ -145,7 +145,7 @@ func (s *Slot) Release() {
 	f.closeVictims(victims)
 }
 
-// Forget closes the file for good, because it is about to be removed or was replaced. Callers that
+// Forget closes the file permanently, because it is about to be removed or was replaced. Callers that
 // have acquired it can still use it. It returns true if there are none.
 func (s *Slot) Forget() (unused bool) {
 	return s.close(true)

@@ -5,14 +5,15 @@ import (
 	"strconv"
 )
 
-// The kinds of a segment's files.
+// Log and Seal are the extensions of a segment's files.
 const (
 	Log  = ".log"  // the batches, in Kafka's format
 	Seal = ".seal" // the finished pages of the segment index; a segment without any has no such file
 )
 
-// Ext returns the part of a file's name after the 20 digits of the base offset: ".log" for the
-// number 0, and ".7.log" for the number 7. Kafka's dump tool accepts both.
+// Ext returns the part of a segment file's name after the 20-digit base offset. kind is Log or Seal.
+// Row.Number distinguishes segments with the same base offset: 0 gives ".log", and 7 gives ".7.log".
+// Kafka's dump tool accepts both.
 func (r *Row) Ext(kind string) string {
 	if r.Number == 0 {
 		return kind

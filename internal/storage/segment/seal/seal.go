@@ -112,7 +112,7 @@ func (b *Builder) reach(end Mark) {
 	b.endBlockAt(b.BlockBytes)
 }
 
-// endBlockAt ends the block if it has so many bytes.
+// endBlockAt ends the block if it has the given number of bytes.
 func (b *Builder) endBlockAt(size int64) {
 	if b.End.Pos-b.Tail.last().Pos >= size {
 		b.Tail.Blocks = append(b.Tail.Blocks, b.End)
@@ -123,7 +123,7 @@ func (b *Builder) endBlockAt(size int64) {
 // Close finishes the last page, so that the State becomes small. No batch may follow.
 func (b *Builder) Close() { b.turnAt(1) }
 
-// turnAt finishes the page if it has so many entries.
+// turnAt finishes the page if it has the given number of entries.
 func (b *Builder) turnAt(entries int64) {
 	if b.Tail.entries() >= entries {
 		p := b.Tail

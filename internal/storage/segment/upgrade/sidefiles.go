@@ -32,7 +32,7 @@ func checkedText(b []byte) []byte {
 type summary struct {
 	base, end int64
 	bytes     int64
-	batches   int64 // -1 if there is no checksum; then the file had at least so many bytes
+	batches   int64 // -1 if there is no checksum; then the file had at least this many bytes
 	sum       uint64
 }
 

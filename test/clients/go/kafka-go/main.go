@@ -52,7 +52,7 @@ func logger(format string, args ...any) { log.Printf(format, args...) }
 
 type producer struct {
 	w       *kafka.Writer
-	pending sync.WaitGroup // records whose fate is not known
+	pending sync.WaitGroup // records whose outcome is not known
 }
 
 // meta travels with a message through the writer.
