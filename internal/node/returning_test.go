@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -18,8 +19,9 @@ import (
 func TestAReturningNodeDeletesNothingByOldConfigs(t *testing.T) {
 	long.TestOrRace(t)
 	t.Parallel()
-	nodes := newTestCluster(t, 3)
-	others, n := nodes[:2], nodes[2]
+	nodes := newTestCluster(t, 5)
+	// The peer confirms the time, without which no replica is opened. The two are no majority.
+	others, peer, n := nodes[:3], nodes[3], nodes[4]
 	n.tune = &Tuning{Partitions: func(c *partition.ManagerConfig) { // no retention before the restart
 		configs := c.Configs
 		c.Configs = func(topic string) partition.TopicConfig {
@@ -37,6 +39,7 @@ func TestAReturningNodeDeletesNothingByOldConfigs(t *testing.T) {
 	alter(t, nodes, "", set(config.ProducerExpiry, "1")) // The first check is due in ten minutes.
 	alter(t, nodes, "orders", set("write.caching", "true"))
 	n.stop()
+	peer.stop()
 	alter(t, others, "", set(config.ProducerExpiry, "86400000"))
 	alter(t, others, "orders", set("retention.ms", "-1"), set("write.caching", "false"))
 	stopAll(others)
@@ -53,7 +56,7 @@ func TestAReturningNodeDeletesNothingByOldConfigs(t *testing.T) {
 			return configs(topic)
 		}
 	}}
-	if err := n.open(); err != nil {
+	if err := errors.Join(n.open(), peer.open()); err != nil {
 		t.Fatal(err)
 	}
 	var p *partition.Partition

@@ -39,7 +39,9 @@ func (c *cluster) keepMetrics(before map[string]bool) {
 	c.t.Helper()
 	now := c.metricNames()
 	for _, name := range sorted(before) {
-		if !now[name] {
+		// These series exist only while a node is degraded, which a busy machine can cause for a moment.
+		transient := strings.HasPrefix(name, "chronik_node_sick")
+		if !now[name] && !transient {
 			c.t.Errorf("the metric %s is gone", name)
 		}
 	}
