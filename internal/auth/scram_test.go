@@ -191,3 +191,12 @@ func FuzzPlain(f *testing.F) {
 		}
 	})
 }
+
+func TestUnknownUsersGetSaltsOfTheUsersLength(t *testing.T) {
+	for _, length := range []int{8, 16, SaltBytes} {
+		users := (*Users)(nil).With([]byte("s"), UserChange{"alice", SCRAM256, &Credential{Salt: make([]byte, length), Iterations: 4096}})
+		if got := len(users.decoy("bob", SCRAM256).Salt); got != length {
+			t.Errorf("an unknown user's salt has %d bytes, and a real one's %d", got, length)
+		}
+	}
+}

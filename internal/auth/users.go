@@ -279,7 +279,7 @@ func (u *Users) decoy(name string, m Mechanism) *Credential {
 	if u != nil {
 		as = u.someForm(as, binary.BigEndian.Uint64(derive("form ", 8)))
 	}
-	salt := derive("salt ", max(as.salt, (kafkaSaltBits+7)/8))
+	salt := derive("salt ", cmp.Or(as.salt, (kafkaSaltBits+7)/8))
 	if as.salt == 0 {
 		number := new(big.Int).SetBytes(salt)
 		salt = []byte(number.Rsh(number, uint(len(salt)*8-kafkaSaltBits)).Text(36))
